@@ -3,13 +3,14 @@
 import functools
 import itertools
 import threading
+from collections.abc import Callable, Iterator
 
 import pytest
-from kazoo.client import KazooState
+from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import NoNodeError
 
 from harness import jute
-from harness.keeper import WAIT_S, create, wait_until
+from harness.keeper import WAIT_S, Ensemble, Member, create, wait_until
 from harness.register import Writer, assert_linearizable
 from harness.relay import Relay
 
@@ -44,21 +45,29 @@ def test_five_members_go_on_without_their_leader_and_another_one(make_ensemble, 
     assert_linearizable([writer], [connect(member.address) for member in ensemble.members])
 
 
+type Relayed = tuple[Ensemble, dict[tuple[Member, Member], Relay]]
+
+
 @pytest.fixture
-def relayed(make_ensemble):
-    """Three members, and the relay for each pair of caller and called."""
-    ensemble = make_ensemble(3, tickTime=500)
-    relays = {(one, other): Relay(other.port + 1) for one, other in itertools.permutations(ensemble.members, 2)}
-    for (one, other), relay in relays.items():
-        one.lines = [line.replace(f":{other.port + 1}:", f":{relay.port}:") for line in one.lines]
-    yield ensemble.start(), relays
+def make_relayed(make_ensemble: Callable[..., Ensemble]) -> Iterator[Callable[..., Relayed]]:
+    """Makes three members, and the relay for each pair of caller and called."""
+    relays: dict[tuple[Member, Member], Relay] = {}
+
+    def make(**settings: int) -> Relayed:
+        ensemble = make_ensemble(3, **settings)
+        relays.update({(one, other): Relay(other.port + 1) for one, other in itertools.permutations(ensemble.members, 2)})
+        for (one, other), relay in relays.items():
+            one.lines = [line.replace(f":{other.port + 1}:", f":{relay.port}:") for line in one.lines]
+        return ensemble.start(), relays
+
+    yield make
     for relay in relays.values():
         relay.close()
 
 
 @pytest.mark.parametrize("way", ["pause", "cut"])
-def test_writes_are_linearizable_while_the_leader_is_silent(relayed, connect, way):
-    ensemble, relays = relayed
+def test_writes_are_linearizable_while_the_leader_is_silent(make_relayed, connect, way):
+    ensemble, relays = make_relayed(tickTime=500)
     create(connect(ensemble.hosts), "/register", b"0")
     writers = {member: Writer(connect(member.address), "/register") for member in ensemble.members}
     leader = ensemble.leader()
@@ -75,6 +84,45 @@ def test_writes_are_linearizable_while_the_leader_is_silent(relayed, connect, wa
         writers[member].finish()
     writers[leader].wait_for_progress()
     assert_linearizable(list(writers.values()), [connect(member.address) for member in ensemble.members])
+
+
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_a_member_that_is_cut_off_disconnects_the_holder_of_a_lock_before_it_expires(
+    make_relayed: Callable[..., Relayed], connect: Callable[..., KazooClient], role: str
+) -> None:
+    # Neither syncLimit nor the client's own timeout can end the connection: the member responds to its pings.
+    ensemble, relays = make_relayed(tickTime=500, syncLimit=1000)
+    leader = ensemble.leader()
+    cut = leader if role == "leader" else next(member for member in ensemble.members if member is not leader)
+    rival = connect(",".join(member.address for member in ensemble.members if member is not cut))
+    holder = connect(cut.address, timeout=6)
+    create(holder, "/lock", ephemeral=True)
+    rival.retry(rival.sync, "/")
+    disconnected = threading.Event()
+    holder.add_listener(lambda _state: disconnected.set())
+    for pair, relay in relays.items():
+        if cut in pair:
+            relay.pause()
+    wait_until("the session has expired", lambda: not rival.retry(rival.exists, "/lock"))
+    assert disconnected.is_set()
+    assert "no leader has confirmed it in time" in cut.said()
+    for relay in relays.values():
+        relay.go_on()
+
+
+def test_an_election_ends_no_session(make_ensemble: Callable[..., Ensemble], connect: Callable[..., KazooClient]) -> None:
+    ensemble = make_ensemble(3, tickTime=500).start()
+    leader = ensemble.leader()
+    follower = next(member for member in ensemble.members if member is not leader)
+    holder, watcher = connect(follower.address, timeout=6), connect(follower.address)
+    create(holder, "/lock", ephemeral=True)
+    session = holder.client_id
+    leader.kill()
+    # A silent session of the maximum length, 10 s, ends only after the holder has outlived its timeout under the new leader.
+    with wait_until("a session is open", functools.partial(jute.session_at, follower.port)) as silent:
+        assert silent.recv(1) == b""
+    assert watcher.retry(watcher.exists, "/lock").ephemeralOwner == session[0]
+    assert holder.retry(holder.exists, "/lock") and holder.client_id == session
 
 
 def test_an_event_comes_before_the_read_that_shows_its_change(make_ensemble, connect):

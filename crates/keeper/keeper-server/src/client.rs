@@ -7,7 +7,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use dohle_keeper::jute::{Jute, Reader};
 use dohle_keeper::messages::{self, Reconfig, ReplyHeader, RequestHeader, Response, WatcherEvent, Write, framed, xid};
-use dohle_keeper::{Code, Outcome, Zxid, op, write_response};
+use dohle_keeper::{Code, Lease, Outcome, Zxid, op, write_response};
 use dohle_kerberos::SaslServer;
 
 use crate::leader_request::Request;
@@ -82,6 +82,8 @@ impl ClientRequest {
 pub(crate) struct Client {
     /// The transaction that opened or resumed the session on this connection.
     pub(crate) attached: Zxid,
+    /// `None` on a standalone server, which expires the sessions itself.
+    pub(crate) lease: Option<Lease>,
     pub(crate) meter: Meter,
     outgoing: Outgoing,
     held: Held,
@@ -111,6 +113,7 @@ impl Client {
     pub(crate) fn new(attached: Zxid, from: SocketAddr, outgoing: Outgoing) -> Client {
         Client {
             attached,
+            lease: None,
             meter: Meter::new(from),
             outgoing,
             held: Held::default(),
@@ -127,6 +130,10 @@ impl Client {
             is_refused: false,
             gssapi: SaslServer::default(),
         }
+    }
+
+    pub(crate) fn has_lost_lease(&self, now_ms: i64) -> bool {
+        self.lease.is_some_and(|lease| lease.has_ended(now_ms))
     }
 
     pub(crate) fn push(&mut self, mut asked: ClientRequest) {

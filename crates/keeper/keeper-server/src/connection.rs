@@ -210,7 +210,7 @@ async fn greet(service: &Service, request: &ConnectRequest, from: Origin<'_>, ou
     }
     let password = request.password.clone().unwrap_or_default();
     let is_new = request.session == SessionId(0);
-    let outcome = service.ask(if is_new {
+    let outcome = service.ask_timed(if is_new {
         LeaderRequest::Open {
             timeout_ms: request.timeout_ms,
             password: Uuid::new_v4().into_bytes(),
@@ -222,7 +222,8 @@ async fn greet(service: &Service, request: &ConnectRequest, from: Origin<'_>, ou
             password: &password,
         }
     });
-    let attached = match outcome.await {
+    let (sent_ms, outcome) = outcome.await;
+    let attached = match outcome {
         LeaderResponse::Committed(zxid) => zxid,
         LeaderResponse::Settled {
             response: Err(Code::SessionExpired),
@@ -239,7 +240,7 @@ async fn greet(service: &Service, request: &ConnectRequest, from: Origin<'_>, ou
     service.reaches(attached).await;
     let session = if is_new { SessionId(attached.0) } else { request.session };
     let ticket = Ticket { session, attached };
-    let connected = service.connect(ticket, from, outgoing, |outgoing, session| {
+    let connected = service.connect(ticket, sent_ms, from, outgoing, |outgoing, session| {
         let response = ConnectResponse {
             timeout_ms: session.timeout_ms,
             session: ticket.session,
@@ -252,7 +253,7 @@ async fn greet(service: &Service, request: &ConnectRequest, from: Origin<'_>, ou
         Ok(Some(ticket))
     } else {
         Err(no_session(
-            "the session was closed, or moved to another member, before the response was sent",
+            "the session was closed, timed out or moved to another member before the response was sent",
         ))
     }
 }

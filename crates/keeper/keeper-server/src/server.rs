@@ -125,6 +125,7 @@ impl KeeperServer {
             tasks.spawn(serve_peers(listener, Arc::clone(&peer_listener)));
         }
         if config.is_ensemble() {
+            tasks.spawn(end_leases(Arc::clone(&service), report_interval(&config)));
             tasks.spawn(peers::follow(Arc::clone(&service), Arc::clone(&group), directory));
         }
         let listeners = listen_to_clients(&config, tls.as_ref())?;
@@ -296,7 +297,7 @@ fn refuse_zookeepers(config: &KeeperConfig, own: &Path) -> Result<(), StartError
 /// Tells the leader which clients are there, also while it has not answered earlier reports: its disk may be slow. If it does not answer at all, this
 /// member may have been cut off, and others are of more use to them.
 async fn report(service: Arc<Service>, config: Arc<KeeperConfig>) {
-    let interval = Duration::from_millis(config.machine.report_interval_ms.unsigned_abs().into());
+    let interval = report_interval(&config);
     let mut reports = JoinSet::new();
     loop {
         tokio::select! {
@@ -314,6 +315,17 @@ async fn report(service: Arc<Service>, config: Arc<KeeperConfig>) {
                 }
             }
         }
+    }
+}
+
+fn report_interval(config: &KeeperConfig) -> Duration {
+    Duration::from_millis(config.machine.report_interval_ms.unsigned_abs().into())
+}
+
+/// Disconnects each client when its lease ends. New clients and contacts bring that time forward, so it looks at least once in `interval`.
+async fn end_leases(service: Arc<Service>, interval: Duration) {
+    loop {
+        sleep(service.end_leases().map_or(interval, |next| next.min(interval))).await;
     }
 }
 

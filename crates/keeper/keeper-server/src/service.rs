@@ -2,6 +2,7 @@
 //! which nobody holds while waiting.
 
 mod authentication;
+mod leases;
 mod members;
 mod report;
 
@@ -11,7 +12,9 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use dohle_keeper::messages::Reconfig;
-use dohle_keeper::{Applied, Caller, Code, Contradiction, Leader, Member, Now, Outcome, Session, SessionId, State, Transaction, Zxid};
+use dohle_keeper::{
+    Applied, Caller, Code, Contradiction, Leader, Lease, Member, Now, Outcome, Session, SessionId, State, Transaction, Zxid,
+};
 use dohle_raft::Group;
 use dohle_service::clock;
 use dohle_storage::DirDisk;
@@ -179,14 +182,20 @@ impl Service {
 
     /// Returns the outcome, however long it takes until there is a leader.
     pub(crate) async fn ask(&self, request: LeaderRequest<'_>) -> LeaderResponse {
+        self.ask_timed(request).await.1
+    }
+
+    /// Like [`Service::ask`], and also returns when the request was sent.
+    pub(crate) async fn ask_timed(&self, request: LeaderRequest<'_>) -> (i64, LeaderResponse) {
         let mut leader_changes = self.leader_changes.subscribe();
         loop {
             leader_changes.borrow_and_update();
+            let sent_ms = self.lock().steady_ms();
             if let Some(outcome) = self.ask_now(&request) {
-                return outcome.await.unwrap_or(LeaderResponse::Lost);
+                return (sent_ms, outcome.await.unwrap_or(LeaderResponse::Lost));
             }
             if leader_changes.changed().await.is_err() {
-                return LeaderResponse::Lost;
+                return (sent_ms, LeaderResponse::Lost);
             }
         }
     }
@@ -208,20 +217,32 @@ impl Service {
     }
 
     /// The client of this session is connected to this member from now on. False if it is no more: the session was closed, or resumed elsewhere.
-    pub(crate) fn connect(&self, ticket: Ticket, from: Origin<'_>, outgoing: Outgoing, greet: impl FnOnce(&Outgoing, &Session)) -> bool {
+    /// Also false if the lease has already ended. That begins at `sent_ms`, when the leader was asked for the session.
+    pub(crate) fn connect(
+        &self,
+        ticket: Ticket,
+        sent_ms: i64,
+        from: Origin<'_>,
+        outgoing: Outgoing,
+        greet: impl FnOnce(&Outgoing, &Session),
+    ) -> bool {
         let mut inner = self.lock();
         let session = inner.state.session(ticket.session);
         let Some(session) = session.filter(|session| session.attached == ticket.attached) else {
             return false;
         };
+        let lease = inner.config.is_ensemble().then(|| Lease::new(session.timeout_ms, sent_ms));
+        if lease.is_some_and(|lease| lease.has_ended(inner.steady_ms())) {
+            return false;
+        }
         greet(&outgoing, session);
         inner.member.connect(ticket.session, &from.address.ip().to_string());
         if let Some(subject) = from.subject {
             inner.member.add_certificate(ticket.session, subject);
         }
-        inner
-            .clients
-            .insert(ticket.session, Client::new(ticket.attached, from.address, outgoing));
+        let mut client = Client::new(ticket.attached, from.address, outgoing);
+        client.lease = lease;
+        inner.clients.insert(ticket.session, client);
         true
     }
 
@@ -254,27 +275,20 @@ impl Service {
         inner.flow(ticket)
     }
 
-    /// A client has shown that it is there. False if its session has ended, or has gone to another connection.
+    /// A client has shown that it is there. False if its session or its lease has ended, or the session has gone to another connection.
     fn touch(&self, inner: &mut Inner, ticket: Ticket) -> bool {
-        let Some(client) = inner.client(ticket) else { return false };
+        let now_ms = inner.steady_ms();
+        let Some(client) = inner.client(ticket).filter(|client| !client.has_lost_lease(now_ms)) else {
+            return false;
+        };
+        if let Some(lease) = &mut client.lease {
+            lease.on_contact(now_ms);
+        }
         if !std::mem::replace(&mut client.was_touched, true) {
             inner.touched.push(ticket.session);
             self.touched.notify_one();
         }
         true
-    }
-
-    /// Tells the leader who has been heard since the last call. Returns when a majority has confirmed that it leads.
-    pub(crate) async fn report(&self) {
-        let sessions = {
-            let mut inner = self.lock();
-            if inner.clients.values().any(Client::waits_untouched) {
-                // There may be no other reason for the next report.
-                self.touched.notify_one();
-            }
-            inner.take_touched()
-        };
-        while self.ask(LeaderRequest::Touch(&sessions)).await == LeaderResponse::Lost {}
     }
 
     /// Closes the connections of all clients: they may reach the others by another member.
@@ -421,8 +435,12 @@ impl Inner {
     fn now(&self) -> Now {
         Now {
             wall_ms: clock::now_ms(),
-            steady_ms: self.started.elapsed().as_millis() as i64,
+            steady_ms: self.steady_ms(),
         }
+    }
+
+    fn steady_ms(&self) -> i64 {
+        self.started.elapsed().as_millis() as i64
     }
 
     fn client(&mut self, ticket: Ticket) -> Option<&mut Client> {
@@ -444,22 +462,25 @@ impl Inner {
         if client.is_held_up { Flow::Full } else { Flow::Open }
     }
 
-    /// Those who were heard since the last call, and those whose pings are not read because their requests wait for answers.
+    /// Those who were heard since the last report, and those whose pings are not read because their requests wait for answers.
+    fn live_sessions(&self) -> Vec<SessionId> {
+        let waiting = self.clients.iter().filter(|(_, client)| client.waits_untouched());
+        self.touched.iter().chain(waiting.map(|(session, _)| session)).copied().collect()
+    }
+
     fn take_touched(&mut self) -> Vec<SessionId> {
-        let mut sessions = std::mem::take(&mut self.touched);
-        for session in &sessions {
-            if let Some(client) = self.clients.get_mut(session) {
+        let sessions = self.live_sessions();
+        for session in std::mem::take(&mut self.touched) {
+            if let Some(client) = self.clients.get_mut(&session) {
                 client.was_touched = false;
             }
         }
-        let waiting = self.clients.iter().filter(|(_, client)| client.waits_untouched());
-        sessions.extend(waiting.map(|(session, _)| *session));
         sessions
     }
 
-    /// Before sessions end: the next report may come too late.
+    /// Before sessions end: the next report may come too late. It still names them, to renew their leases.
     fn report_live_sessions(&mut self, now: Now) {
-        let sessions = self.take_touched();
+        let sessions = self.live_sessions();
         if let LeaderHandle::Here(leading) = &mut self.leader_handle {
             leading.touch(&self.state, now, &sessions);
         }

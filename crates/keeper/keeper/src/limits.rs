@@ -22,6 +22,10 @@ pub const SHORT_DATA_BYTES_MAX: usize = 1024;
 /// A piece of a snapshot ends after so many bytes, or after the node that crosses them.
 pub const SNAPSHOT_PIECE_BYTES: usize = 1 << 20;
 
+/// A member reports its active sessions at least this many times within the shortest session timeout, so that a [`Lease`](crate::Lease) is
+/// renewed well before it ends.
+pub const REPORTS_PER_TIMEOUT_MIN: i32 = 8;
+
 /// Sessions of all clients together. Their creation is refused beyond that.
 pub const SESSIONS_MAX: usize = 1_000_000;
 

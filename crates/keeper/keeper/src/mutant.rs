@@ -11,6 +11,8 @@ pub enum MachineMutant {
     PendingForgotten,
     /// Watches that are set again do not tell what their client has missed.
     MissedUntold,
+    /// A member keeps its clients although no leader confirms their sessions.
+    LeaseNeverEnds,
 }
 
 thread_local! {

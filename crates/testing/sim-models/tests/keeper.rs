@@ -23,6 +23,7 @@ fn no_seed_breaks_a_promise() {
         ("Missed", &[1, 2, 3, 4]),
         ("Connect", &[0, -112]),
         ("Closed", &[0, 1]),
+        ("LeaseEnded", &[0]),
     ];
     assert_seen(&summary, &expected);
 }

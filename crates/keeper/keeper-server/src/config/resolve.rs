@@ -347,6 +347,7 @@ fn machine(raw: &mut RawConfig, tick_ms: i64, auth: AuthConfig) -> dohle_keeper:
     dohle_keeper::KeeperConfig {
         session_timeout_ms_min: least,
         session_timeout_ms_max: most,
+        report_interval_ms: (least / dohle_keeper::limits::REPORTS_PER_TIMEOUT_MIN).clamp(1, default.report_interval_ms),
         sweep_interval_ms: ms(raw
             .number("znode.container.checkIntervalMs", &POSITIVE)
             .unwrap_or(default.sweep_interval_ms.into())),

@@ -1,6 +1,7 @@
 //! A member that leads alone, with a client and without a log: what was decided is applied when the test says so.
 
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -26,12 +27,22 @@ struct Bench {
 
 impl Bench {
     fn new() -> (Bench, Frames) {
+        Bench::with_members("")
+    }
+
+    fn in_ensemble() -> (Bench, Frames) {
+        Bench::with_members("server.1=one.example:2888:3888\nserver.2=two.example:2888:3888\nserver.3=three.example:2888:3888\n")
+    }
+
+    fn with_members(members: &str) -> (Bench, Frames) {
         let temporary = tempfile::tempdir().unwrap();
         let dir = LogDir::lock(Arc::new(RealDisk::new()), temporary.path()).unwrap();
-        let text = b"dataDir=/data\nclientPort=2181\n";
-        let config = KeeperConfig::read(text, "zoo.cfg", |_| Err(io::ErrorKind::NotFound.into()))
-            .unwrap()
-            .config;
+        let text = format!("dataDir=/data\nclientPort=2181\n{members}");
+        let read_file = |path: &Path| match path.ends_with("myid") && !members.is_empty() {
+            true => Ok("1".into()),
+            false => Err(io::ErrorKind::NotFound.into()),
+        };
+        let config = KeeperConfig::read(text.as_bytes(), "zoo.cfg", read_file).unwrap().config;
         let service = Service::new(State::new(1), &config, EnsembleName::default());
         service.lead(&config, 1, dir.disk());
         let request = LeaderRequest::Open {
@@ -50,7 +61,7 @@ impl Bench {
             address: ([127, 0, 0, 1], 1).into(),
             subject: None,
         };
-        assert!(service.connect(ticket, from, outgoing, |_, _| {}));
+        assert!(service.connect(ticket, 0, from, outgoing, |_, _| {}));
         let bench = Bench {
             service,
             ticket,
@@ -148,6 +159,25 @@ fn who_waits_for_one_leader_asks_no_other() {
     assert_eq!(bench.ask([get()]), Flow::Open);
     bench.service.lock().set_leader_handle(leader_handle);
     assert_eq!(bench.ask([get()]), Flow::Over);
+}
+
+#[tokio::test]
+async fn a_leader_keeps_its_own_client_only_while_a_majority_confirms_its_reports() {
+    let (bench, _frames) = Bench::in_ensemble();
+    let third = Duration::from_millis(1_333);
+    for _ in 0..6 {
+        assert_eq!(bench.ask([Request::Ping]), Flow::Open);
+        // The leader's timers must leave the session in the next report.
+        bench.service.run_timers(false);
+        tokio::join!(biased; bench.service.report(), async { commit(&bench.service) });
+        bench.let_time_pass(third);
+        assert!(bench.service.end_leases().is_some());
+    }
+    assert_eq!(bench.ask([Request::Ping]), Flow::Open);
+    bench.let_time_pass(third);
+    assert_eq!(bench.ask([Request::Ping]), Flow::Over);
+    assert_eq!(bench.service.end_leases(), None);
+    assert!(bench.service.lock().clients.is_empty());
 }
 
 #[test]

@@ -22,6 +22,8 @@ struct Session {
     /// When its leader last heard of it.
     last_contact_ms: i64,
     is_closed: bool,
+    /// The leader has closed it, not its client.
+    has_expired: bool,
 }
 
 #[derive(Debug)]
@@ -71,6 +73,7 @@ impl Checker {
                     timeout_ms,
                     last_contact_ms: now_ms,
                     is_closed: false,
+                    has_expired: false,
                 };
                 self.sessions.insert(SessionId(transaction.zxid.0), session);
             }
@@ -86,6 +89,15 @@ impl Checker {
             }
             _ => {}
         }
+        Ok(())
+    }
+
+    /// The client believes that it is connected, and so that it still has its ephemeral nodes.
+    pub(super) fn on_connected(&self, session: SessionId) -> Result<(), Violation> {
+        demand!(
+            !self.sessions[&session].has_expired,
+            "session {session} has expired, and its client is still connected"
+        );
         Ok(())
     }
 
@@ -111,7 +123,7 @@ impl Checker {
         } = *transaction;
         demand!(zxid > self.history.last(), "{zxid} comes after {}", self.history.last());
         if let [Change::CloseSession { session: ended }] = changes[..] {
-            self.end_session(ended, zxid, time_ms)?;
+            self.end_session(ended, zxid, time_ms, xid == 0)?;
             self.count("Closed", i16::from(xid == 0));
             return Ok(());
         }
@@ -135,10 +147,10 @@ impl Checker {
         Ok(())
     }
 
-    fn end_session(&mut self, id: SessionId, zxid: Zxid, time_ms: i64) -> Result<(), Violation> {
+    fn end_session(&mut self, id: SessionId, zxid: Zxid, time_ms: i64, has_expired: bool) -> Result<(), Violation> {
         let session = self.sessions.get_mut(&id).expect("it was opened");
         demand!(!session.is_closed, "session {id} ends twice");
-        session.is_closed = true;
+        (session.is_closed, session.has_expired) = (true, has_expired);
         let mut trial = self.history.try_at(self.history.last(), zxid, time_ms, id);
         demand!(trial.end_session().is_ok(), "session {id} has left what cannot be deleted");
         let changes = trial.changes();

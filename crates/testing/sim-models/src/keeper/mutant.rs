@@ -21,10 +21,12 @@ pub enum Mutant {
     PendingForgotten,
     /// Watches that are set again do not tell what their client has missed.
     MissedUntold,
+    /// A member keeps its clients although no leader confirms their sessions.
+    LeaseNeverEnds,
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 8] = [
+    pub const ALL: [Mutant; 9] = [
         Mutant::WatchAfterAnswer,
         Mutant::EphemeralKept,
         Mutant::ExpiredByFollower,
@@ -33,6 +35,7 @@ impl Mutant {
         Mutant::RefusedTooEarly,
         Mutant::PendingForgotten,
         Mutant::MissedUntold,
+        Mutant::LeaseNeverEnds,
     ];
 }
 
@@ -46,6 +49,7 @@ impl Switch {
             Some(Mutant::SetDataRaisesCversion) => Some(MachineMutant::SetDataRaisesCversion),
             Some(Mutant::PendingForgotten) => Some(MachineMutant::PendingForgotten),
             Some(Mutant::MissedUntold) => Some(MachineMutant::MissedUntold),
+            Some(Mutant::LeaseNeverEnds) => Some(MachineMutant::LeaseNeverEnds),
             _ => None,
         });
         Switch

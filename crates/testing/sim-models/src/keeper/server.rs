@@ -6,7 +6,7 @@ use std::mem;
 use bytes::Bytes;
 use dohle_keeper::messages::{Request, Response, WatcherEvent, Write};
 use dohle_keeper::{
-    Applied, Caller, Code, Decision, KeeperConfig, Leader, Member, Now, Outcome, SessionId, State, Transaction, Zxid, write_response,
+    Applied, Caller, Code, Decision, KeeperConfig, Leader, Lease, Member, Now, Outcome, SessionId, State, Transaction, Zxid, write_response,
 };
 
 use super::Mutant;
@@ -78,7 +78,7 @@ pub(super) enum Asker {
     /// It has seen more than this member.
     CatchesUp(Attempt),
     Connects(Attempt),
-    Nobody,
+    Reports(Vec<SessionId>),
 }
 
 #[derive(Debug, Clone)]
@@ -111,6 +111,7 @@ enum PendingRequest {
 struct Connected {
     connection: u64,
     attached: Zxid,
+    lease: Lease,
     asked: VecDeque<(i32, PendingRequest)>,
     leaves: bool,
 }
@@ -126,13 +127,15 @@ pub(super) struct Leading {
 enum Due {
     Reply(RequestId, Result<Response, Code>),
     Ask(Attempt),
-    /// The transaction that opens or resumes the session.
-    Connect(Attempt, Zxid),
+    /// The transaction that opens or resumes the session, and when the leader was asked for it.
+    Connect(Attempt, Zxid, i64),
 }
 
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) state: State,
+    /// The time of the event that it handles.
+    pub(super) now_ms: i64,
     member: Member,
     mutant: Option<Mutant>,
     /// Entries of the log.
@@ -156,6 +159,7 @@ impl Server {
     pub(super) fn new(mutant: Option<Mutant>) -> Server {
         Server {
             state: State::new(1),
+            now_ms: 0,
             member: Member::new(None),
             mutant,
             applied: 0,
@@ -220,7 +224,7 @@ impl Server {
         self.ask(leader_request, Asker::Connects(attempt));
     }
 
-    fn ask(&mut self, leader_request: LeaderRequest, asker: Asker) {
+    pub(super) fn ask(&mut self, leader_request: LeaderRequest, asker: Asker) {
         if self.follows.is_some() {
             self.out.push(Out::Ask(leader_request, asker));
         } else {
@@ -249,11 +253,20 @@ impl Server {
         sessions.into_iter().for_each(|session| self.end(session));
     }
 
+    /// Disconnects the clients whose leases have ended, and returns their connections.
+    pub(super) fn end_leases(&mut self) -> Vec<u64> {
+        let ended = self.clients.iter().filter(|(_, client)| client.lease.has_ended(self.now_ms));
+        let (sessions, connections): (Vec<SessionId>, _) = ended.map(|(session, client)| (*session, client.connection)).unzip();
+        sessions.into_iter().for_each(|session| self.end(session));
+        connections
+    }
+
     pub(super) fn receive(&mut self, connection: u64, xid: i32, request: Request) {
         let Some((session, client)) = self.clients.iter_mut().find(|(_, client)| client.connection == connection) else {
             return;
         };
         let session = *session;
+        client.lease.on_contact(self.now_ms);
         self.touched.insert(session);
         let leader = |leader_request, write| PendingRequest::Leader {
             leader_request,
@@ -400,7 +413,7 @@ impl Server {
                 match due {
                     Due::Reply(request_id, result) => self.settle_request(request_id, result),
                     Due::Ask(attempt) => self.ask_for(attempt),
-                    Due::Connect(attempt, attached) => self.greet(&attempt, attached),
+                    Due::Connect(attempt, attached, sent_ms) => self.greet(&attempt, attached, sent_ms),
                 }
             }
         }
@@ -417,11 +430,12 @@ impl Server {
     }
 
     /// The transaction that opens or resumes the session is applied, or will never be.
-    fn greet(&mut self, attempt: &Attempt, attached: Zxid) {
+    fn greet(&mut self, attempt: &Attempt, attached: Zxid, sent_ms: i64) {
         let id = attempt.known.map_or(SessionId(attached.0), |known| known.session);
         let is_early = self.mutant == Some(Mutant::ClientGoesBack);
         let session = self.state.session(id).filter(|session| session.attached == attached || is_early);
-        let Some(session) = session else {
+        let leased = session.map(|session| (session, Lease::new(session.timeout_ms, sent_ms)));
+        let Some((session, lease)) = leased.filter(|(_, lease)| !lease.has_ended(self.now_ms)) else {
             return self.out.push(Out::Send(attempt.connection, ToClient::Closed));
         };
         let greeting = ToClient::Greeted {
@@ -432,6 +446,7 @@ impl Server {
         let client = Connected {
             connection: attempt.connection,
             attached,
+            lease,
             asked: VecDeque::new(),
             leaves: false,
         };
@@ -442,15 +457,21 @@ impl Server {
 
     // --- the leader, here or elsewhere
 
-    pub(super) fn on_leader_outcome(&mut self, asker: Asker, outcome: LeaderOutcome) {
+    pub(super) fn on_leader_outcome(&mut self, (asker, sent_ms): (Asker, i64), outcome: LeaderOutcome) {
         let (due, after) = match (asker, outcome) {
             // The transaction itself leads to the answer.
-            (Asker::Client(_), LeaderOutcome::Proposed(_)) | (Asker::Nobody, _) => return,
+            (Asker::Client(_), LeaderOutcome::Proposed(_)) => return,
+            (Asker::Reports(sessions), _) => {
+                for (_, client) in self.clients.iter_mut().filter(|(session, _)| sessions.contains(session)) {
+                    client.lease.on_confirmed(sent_ms, self.now_ms);
+                }
+                return;
+            }
             (Asker::Client(request_id), LeaderOutcome::Settled { after, result }) => (Due::Reply(request_id, result), after),
             (Asker::CatchesUp(attempt), LeaderOutcome::Settled { after, .. }) => (Due::Ask(attempt), after),
             (Asker::Connects(attempt), LeaderOutcome::Proposed(zxid)) => {
                 let is_early = self.mutant == Some(Mutant::ClientGoesBack);
-                (Due::Connect(attempt, zxid), if is_early { Zxid(0) } else { zxid })
+                (Due::Connect(attempt, zxid, sent_ms), if is_early { Zxid(0) } else { zxid })
             }
             (Asker::Connects(attempt), LeaderOutcome::Settled { .. }) => {
                 return self.out.push(Out::Send(attempt.connection, ToClient::Expired));
@@ -495,15 +516,13 @@ impl Server {
         self.follow(term);
     }
 
-    /// Tells the leader, if there is one. A new one gives every session its full time.
-    pub(super) fn report(&mut self, touched: LeaderRequest) {
-        if self.follows.is_some() {
-            self.out.push(Out::Ask(touched, Asker::Nobody));
+    /// The report of the sessions that were heard since the last one, once there is a leader.
+    pub(super) fn take_report(&mut self) -> Option<(LeaderRequest, Asker)> {
+        if self.follows.is_none() || self.touched.is_empty() {
+            return None;
         }
-    }
-
-    pub(super) fn take_touched(&mut self) -> Vec<SessionId> {
-        mem::take(&mut self.touched).into_iter().collect()
+        let sessions = Vec::from_iter(mem::take(&mut self.touched));
+        Some((LeaderRequest::Touch(sessions.clone()), Asker::Reports(sessions)))
     }
 
     /// What the leader says: a transaction, or an answer for when another one is applied. `None` if this member does not lead.

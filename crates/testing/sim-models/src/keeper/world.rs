@@ -26,6 +26,11 @@ const EVENTS_MAX: u64 = 500_000;
 const TICK_MS: i64 = 100;
 /// After the faults, every session gets its leader's attention for longer than any timeout.
 const REST_MS: i64 = 10_000;
+/// By then the last pause or restart is over, and so is every lease that it has left unconfirmed.
+const CALM_AFTER_MS: i64 = 7_000;
+
+/// Who waits for the leader's response, and when the request was sent.
+type Asked = (Asker, i64);
 
 #[derive(Debug, Clone)]
 enum ToServer {
@@ -54,7 +59,7 @@ enum Event {
         link: u64,
         to: usize,
         leader_request: LeaderRequest,
-        asker: Asker,
+        asker: Asked,
     },
     /// A refusal leaves if its leader still leads, and everything that it has decided before is committed.
     Confirm {
@@ -62,13 +67,13 @@ enum Event {
         link: u64,
         by: usize,
         term: u64,
-        asker: Asker,
+        asker: Asked,
         outcome: LeaderOutcome,
     },
     LeaderReply {
         to: usize,
         link: u64,
-        asker: Asker,
+        asker: Asked,
         outcome: LeaderOutcome,
     },
     Stored {
@@ -98,6 +103,8 @@ struct Health {
     is_down: bool,
     /// What arrives meanwhile is held, in its order.
     is_paused: bool,
+    /// The end of its last pause.
+    resumed_ms: i64,
     /// The other members cannot be reached until then.
     cut_until_ms: i64,
 }
@@ -204,6 +211,10 @@ impl World {
     }
 
     fn on_event(&mut self, event: Event) -> Result<(), Violation> {
+        if let Some(member) = self.addressee(&event) {
+            self.servers[member].now_ms = self.queue.now_ms();
+            self.end_leases(member)?;
+        }
         match event {
             Event::Wake(client) => self.wake(client),
             Event::ToServer(connection, frame) => self.on_frame(connection, frame),

@@ -121,6 +121,12 @@ impl World {
             return Ok(());
         }
         client.last_contact_ms = now_ms;
+        let session = match frame {
+            ToClient::Greeted { session, .. } => Some(session),
+            ToClient::Reply { .. } | ToClient::Event { .. } => client.known.map(|known| known.session),
+            ToClient::Expired | ToClient::Closed => None,
+        };
+        session.map_or(Ok(()), |session| self.checker.on_connected(session))?;
         match frame {
             ToClient::Greeted {
                 session,
@@ -143,6 +149,22 @@ impl World {
             ToClient::Event { zxid, event } => return self.on_watch(index, zxid, &event),
             ToClient::Reply { xid, zxid, result } => return self.on_reply(index, xid, zxid, &result),
             ToClient::Closed => drop(client.lose_connection()),
+        }
+        Ok(())
+    }
+
+    /// A client whose session has expired must have been disconnected. Only one that nothing can reach is left to its own timeout.
+    pub(super) fn check_expired_clients(&self) -> Result<(), Violation> {
+        for client in self.clients.iter().filter(|client| client.is_connected && !client.is_dead) {
+            let (Some(known), Some(connection)) = (client.known, client.connection) else {
+                continue;
+            };
+            let Connection { server, arrives_ms, .. } = &self.connections[&connection];
+            let health = self.health[*server];
+            let was_paused = health.is_paused || self.queue.now_ms() <= health.resumed_ms + TICK_MS + self.plan.delay_ms_max;
+            if arrives_ms[0] < i64::MAX && !was_paused {
+                self.checker.on_connected(known.session)?;
+            }
         }
         Ok(())
     }

@@ -27,6 +27,22 @@ impl World {
         self.carry_out(member);
     }
 
+    /// Once the faults are well over, no client that is there loses its lease.
+    pub(super) fn end_leases(&mut self, member: usize) -> Result<(), Violation> {
+        if self.health[member].is_down {
+            return Ok(());
+        }
+        let is_calm = self.queue.now_ms() > START_MS + self.plan.chaos_ms + CALM_AFTER_MS;
+        for connection in self.servers[member].end_leases() {
+            self.checker.count("LeaseEnded", 0);
+            let index = self.connections[&connection].client;
+            let is_there = !self.clients[index].is_dead && self.clients[index].connection == Some(connection);
+            demand!(!(is_calm && is_there), "client {index} is disconnected without a fault");
+        }
+        self.carry_out(member);
+        Ok(())
+    }
+
     /// Does what a member wants to be done.
     pub(super) fn carry_out(&mut self, member: usize) {
         loop {
@@ -48,7 +64,7 @@ impl World {
                                 link: self.links[member].0,
                                 to,
                                 leader_request,
-                                asker,
+                                asker: (asker, self.queue.now_ms()),
                             };
                             self.send_on_link(member, 0, own, event);
                         }
@@ -63,13 +79,13 @@ impl World {
         from: (usize, u64),
         leader: usize,
         leader_request: &LeaderRequest,
-        asker: Asker,
+        asker: Asked,
     ) -> Result<(), Violation> {
         if self.links[from.0].0 != from.1 || !self.reaches(from.0, leader) {
             return Ok(());
         }
         let now = self.now(leader);
-        let Some(decided) = self.servers[leader].decide(now, leader_request, &asker) else {
+        let Some(decided) = self.servers[leader].decide(now, leader_request, &asker.0) else {
             return Ok(());
         };
         let term = self.servers[leader].leading.as_ref().map_or(0, |leading| leading.term);
@@ -86,7 +102,7 @@ impl World {
             }
             Err((after, result)) => {
                 let is_touched = leads && !matches!(result, Err(Code::SessionExpired | Code::SessionMoved));
-                match (leader_request, &asker) {
+                match (leader_request, &asker.0) {
                     (LeaderRequest::Touch(sessions), _) if is_touched => {
                         sessions.iter().for_each(|session| self.checker.on_touch(*session, now.steady_ms));
                     }
@@ -106,7 +122,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn confirm(&mut self, to: (usize, u64), (by, term): (usize, u64), asker: Asker, outcome: LeaderOutcome) {
+    pub(super) fn confirm(&mut self, to: (usize, u64), (by, term): (usize, u64), asker: Asked, outcome: LeaderOutcome) {
         if self.log.term > term || self.links[to.0].0 != to.1 {
             return;
         }
@@ -128,7 +144,7 @@ impl World {
         self.queue.after(20, event);
     }
 
-    fn send_reply(&mut self, (to, link): (usize, u64), leader: usize, asker: Asker, outcome: LeaderOutcome) {
+    fn send_reply(&mut self, (to, link): (usize, u64), leader: usize, asker: Asked, outcome: LeaderOutcome) {
         if self.reaches(leader, to) {
             let event = Event::LeaderReply { to, link, asker, outcome };
             self.send_on_link(to, 1, leader == to, event);
@@ -167,6 +183,7 @@ impl World {
             }
         }
         if self.log.committed > before {
+            self.check_expired_clients()?;
             self.spread();
         }
         Ok(())
@@ -253,13 +270,11 @@ impl World {
         if self.mutant == Some(Mutant::ExpiredByFollower) && self.servers[member].leading.is_none() {
             self.servers[member].expire_on_follower(now);
         }
-        let touched = self.servers[member].take_touched();
-        if !touched.is_empty() {
-            let leader_request = LeaderRequest::Touch(touched);
+        if let Some((report, asker)) = self.servers[member].take_report() {
             if self.servers[member].leading.is_some() {
-                self.on_leader_request((member, self.links[member].0), member, &leader_request, Asker::Nobody)?;
+                self.on_leader_request((member, self.links[member].0), member, &report, (asker, now.steady_ms))?;
             } else {
-                self.servers[member].report(leader_request);
+                self.servers[member].ask(report, asker);
             }
         }
         let term = self.servers[member].leading.as_ref().map_or(0, |leading| leading.term);
@@ -299,6 +314,8 @@ impl World {
                     ..Health::default()
                 };
                 self.held[member].clear();
+                let connections = self.connections.values_mut().filter(|connection| connection.server == member);
+                connections.for_each(|connection| connection.arrives_ms = [i64::MAX; 2]);
                 self.queue.after(lasts_ms, Event::MemberReturns(member));
                 // It does not lead again in the same term.
                 self.log.leader = self.log.leader.filter(|leader| *leader != member);
@@ -324,6 +341,7 @@ impl World {
     /// Takes up what has arrived during a pause, before anything that comes now.
     pub(super) fn go_on(&mut self, member: usize) -> Result<(), Violation> {
         self.health[member].is_paused = false;
+        self.health[member].resumed_ms = self.queue.now_ms();
         for event in std::mem::take(&mut self.held[member]) {
             self.trace.line(self.queue.now_ms(), format_args!("{event:?}"));
             self.on_event(event)?;
