@@ -17,7 +17,14 @@ fn no_change_of_members_breaks_a_promise() {
     }
     assert!(summary.failures.is_empty(), "{:#?}", summary.failures);
     // A run that never comes to these would prove little: changes that are made, and others whose leader ends.
-    for outcome in [("Reconfig", 0), ("Reconfig", 2), ("Write", 0), ("Kill", 0), ("Cut", 0)] {
+    for outcome in [
+        ("Reconfig", 0),
+        ("Reconfig", 2),
+        ("Write", 0),
+        ("Kill", 0),
+        ("Cut", 0),
+        ("NewDisk", 0),
+    ] {
         assert!(summary.seen.contains_key(&outcome), "{outcome:?} was never seen");
     }
     assert_eq!(reconfig::run(1, false), reconfig::run(1, false));

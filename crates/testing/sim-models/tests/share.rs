@@ -17,6 +17,8 @@ fn no_seed_loses_a_record_or_settles_it_twice() {
         ("State", &[0, 42, 74, 124]),
         ("AlterOffsets", &[0, 68]),
         ("DeleteOffsets", &[0]),
+        // For a partition leader, and for the group coordinator.
+        ("ResultAfterFailover", &[0, 1]),
     ];
     assert_seen(&summary, &expected);
 }

@@ -43,8 +43,12 @@ impl World {
         let broker = self.random.below(self.brokers.len());
         match fault {
             Fault::Kill => self.kill(broker, false),
-            // A disk that fails ends the process, and what it had not written yet is anybody's guess.
-            Fault::Power | Fault::DiskError => self.kill(broker, true),
+            Fault::Power => self.kill(broker, true),
+            // A disk error ends the process. Without a reboot, recovery finds the unsynced records in the page cache.
+            Fault::DiskError => {
+                let reboots = self.random.chance(500);
+                self.kill(broker, reboots);
+            }
             Fault::PowerOfAll => (0..self.brokers.len()).for_each(|broker| self.kill(broker, true)),
             Fault::Pause => {
                 let until_ms = self.queue.now_ms() + self.random.between(20..=1_200);

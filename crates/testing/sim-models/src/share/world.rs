@@ -78,7 +78,12 @@ pub(super) struct World {
     pub(super) partitions: Vec<Partition>,
     pub(super) leaders: BTreeMap<u64, Leader>,
     pub(super) workers: BTreeMap<u64, Worker>,
-    calls: BTreeMap<u64, Call>,
+    /// Each with the number of failovers before it.
+    calls: BTreeMap<u64, (Call, u32)>,
+    /// Of either coordinator.
+    failovers: u32,
+    /// Whether responses may be late enough to outlive a load of their coordinator, or of the group's.
+    has_late_responses: bool,
     last_id: u64,
     pub(super) has_assigned: bool,
     /// The operator has stopped the workers until then.
@@ -126,6 +131,9 @@ impl World {
             leaders: BTreeMap::new(),
             workers: BTreeMap::new(),
             calls: BTreeMap::new(),
+            failovers: 0,
+            // Not drawn, so that the seeds which tests name keep their runs.
+            has_late_responses: seed % 5 < 2,
             last_id: 0,
             has_assigned: false,
             paused_until_ms: 0,
@@ -168,7 +176,7 @@ impl World {
     pub(super) fn call(&mut self, call: Call, operations: &[(ShareKey, StateOperation)]) {
         let id = self.next_id();
         self.trace.line(self.now_ms(), format_args!("call {id}: {operations:?}"));
-        self.calls.insert(id, call);
+        self.calls.insert(id, (call, self.failovers));
         self.queue
             .after(CALL_TIMEOUT_MS, Event::Returns(id, vec![TIMED_OUT; operations.len()]));
         for _ in 0..1 + usize::from(self.fault(250)) - usize::from(self.fault(60)) {
@@ -179,7 +187,12 @@ impl World {
     }
 
     fn on_results(&mut self, id: u64, results: Vec<StateResult>) -> Result<(), Violation> {
-        let Some(call) = self.calls.remove(&id) else { return Ok(()) };
+        let Some((call, failovers)) = self.calls.remove(&id) else {
+            return Ok(());
+        };
+        if failovers < self.failovers && results.iter().all(Result::is_ok) {
+            self.checker.count("ResultAfterFailover", i16::from(matches!(call, Call::Work(_))));
+        }
         self.trace.line(self.now_ms(), format_args!("call {id} returns {results:?}"));
         match call {
             Call::Read(leader) => self.on_read(leader, &results[0]),
@@ -265,7 +278,13 @@ impl World {
                             .map(|result| result.as_ref().err().map_or(0, |error| error.code().code()));
                         codes.for_each(|code| self.checker.count("State", code));
                         if !self.fault(60) {
-                            self.queue.after(self.random.between(1..=10), Event::Returns(token.0, response));
+                            let delay_ms = if self.has_late_responses && self.fault(300) {
+                                CALL_TIMEOUT_MS
+                            } else {
+                                10
+                            };
+                            self.queue
+                                .after(self.random.between(1..=delay_ms), Event::Returns(token.0, response));
                         }
                     }
                     Effect::Do(StateAction::Prune(below)) => self.state.prune(below),
@@ -298,6 +317,7 @@ impl World {
         if self.fault(10) {
             self.trace.line(now_ms, format_args!("the group coordinator fails over"));
             self.groups.compact(&mut self.random);
+            self.failovers += 1;
             self.groups.fail_over(&mut self.random);
             let (loaded, committed) = (self.groups.machine.durable_state(), self.groups.committed.durable_state());
             demand!(loaded == committed, "the compacted log gives {loaded:?} instead of {committed:?}");
@@ -309,6 +329,7 @@ impl World {
 
     fn fail_over_state(&mut self) -> Result<(), Violation> {
         self.trace.line(self.now_ms(), format_args!("the share coordinator fails over"));
+        self.failovers += 1;
         self.state.fail_over(&mut self.random);
         demand!(
             self.state.machine.states().eq(self.state.committed.states()),

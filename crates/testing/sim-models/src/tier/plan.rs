@@ -21,10 +21,12 @@ pub(crate) struct Plan {
     pub(crate) interruption_rate: u32,
     pub(crate) loses_logs: bool,
     pub(crate) deletes_records: bool,
+    /// Whether leaders may keep their epoch over a restart, and `copy.disable` may meet compaction.
+    pub(crate) has_more_operations: bool,
 }
 
 impl Plan {
-    pub(crate) fn new(random: &mut Random) -> Plan {
+    pub(crate) fn new(seed: u64, random: &mut Random) -> Plan {
         let replicas = *random.pick(&[1, 2, 3, 3]);
         let (is_compacted, retention_ms) = (random.chance(400), *random.pick(&[-1, -1, 1500, 4000]));
         Plan {
@@ -52,6 +54,8 @@ impl Plan {
             interruption_rate: *random.pick(&[0, 20, 80]),
             loses_logs: random.chance(500),
             deletes_records: random.chance(400),
+            // Not drawn, so that the seeds which tests name keep their runs.
+            has_more_operations: seed % 5 < 2,
         }
     }
 }

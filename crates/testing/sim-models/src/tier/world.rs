@@ -127,7 +127,7 @@ impl Node {
 impl World {
     pub(crate) fn new(seed: u64, print: bool) -> World {
         let mut random = Random::new(seed);
-        let plan = Plan::new(&mut random);
+        let plan = Plan::new(seed, &mut random);
         let first = Metadata {
             version: 0,
             leader: Some(0),

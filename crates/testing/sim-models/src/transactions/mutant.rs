@@ -29,10 +29,12 @@ pub enum Mutant {
     LateOffsets,
     /// The first v2 batch of a producer joins its last v1 transaction.
     JoinsAcrossProtocols,
+    /// The result of a marker counts for a later load of the coordinator.
+    ResultOfEarlierLoad,
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 12] = [
+    pub const ALL: [Mutant; 13] = [
         Mutant::MarkerBeforeDecision,
         Mutant::EpochNotRaised,
         Mutant::DuplicateOfEarlierEpoch,
@@ -45,6 +47,7 @@ impl Mutant {
         Mutant::MarkerLostWithLeader,
         Mutant::LateOffsets,
         Mutant::JoinsAcrossProtocols,
+        Mutant::ResultOfEarlierLoad,
     ];
 }
 

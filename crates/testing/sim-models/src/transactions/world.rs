@@ -137,8 +137,8 @@ pub(super) struct World {
     waiting: Vec<Vec<(i64, Waiter)>>,
     clients: Vec<Client>,
     askers: BTreeMap<ReplyToken, Asker>,
-    /// Markers without an answer: of which transaction, and where.
-    marked: BTreeMap<u64, (String, Producer, usize)>,
+    /// Markers without an answer: of which transaction, where, and from which load of the coordinator. They outlive that load.
+    marked: BTreeMap<u64, (String, Producer, usize, u32)>,
     marker_connections: Vec<u64>,
     /// When the last message on each arrives; never, if it is broken.
     connections: BTreeMap<u64, i64>,
@@ -524,14 +524,14 @@ impl World {
             // With connections of its own.
             self.marker_connections.fill(0);
         }
-        let after_ms = self.random.between(0..=1_000);
+        // The same node needs no election, and often loads while its markers are in flight.
+        let after_ms = self.random.between(0..=if is_other_node { 1_000 } else { 20 });
         self.queue.after(after_ms, Event::CoordinatorLoaded);
     }
 
     fn load(&mut self) -> Result<(), Violation> {
         let connection = self.next_number;
         self.coordinator.load(&self.config, connection)?;
-        self.marked.clear();
         self.timers_at_ms = None;
         let now_ms = self.queue.now_ms();
         if let Some(shard) = &mut self.coordinator.shard {

@@ -25,6 +25,8 @@ pub(super) struct Observed {
     pub(super) refused: Vec<Record>,
     /// The nodes that the operator must keep, with a bit for each: those of the last change that was answered, and of all requests since.
     pub(super) needed: u8,
+    /// The fewest voters in any of those.
+    pub(super) voters_min: u32,
     pub(super) is_waiting: bool,
 }
 
@@ -102,6 +104,7 @@ impl Clients {
         {
             let mut observed = self.observed.lock();
             observed.needed |= roster.members;
+            observed.voters_min = observed.voters_min.min(roster.voters.count_ones());
             observed.is_waiting = true;
         }
         let asked = roster.members();
@@ -119,6 +122,7 @@ impl Clients {
             ChangeOutcome::Done => {
                 observed.committed.push(record);
                 observed.needed = roster.members;
+                observed.voters_min = roster.voters.count_ones();
             }
             ChangeOutcome::Refused => observed.refused.push(record),
             ChangeOutcome::Lost => {}

@@ -1,4 +1,4 @@
-//! One run: membership changes while nodes crash and links break. Then the removed members stay down, and the others have to agree.
+//! One run: membership changes while nodes crash, lose their disks, and links break. Then the removed members stay down, and the others have to agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,6 +33,10 @@ pub(super) struct World {
     network: Network,
     first: Roster,
     disks: BTreeMap<NodeId, FaultyDisk>,
+    /// The nodes whose disks were replaced. Like keeper's, they form no new group.
+    replaced: BTreeSet<NodeId>,
+    /// The last of those, until it has the log again.
+    unsettled: Option<NodeId>,
     clients: Clients,
     /// The longest that any node has had.
     history: Vec<Record>,
@@ -41,7 +45,7 @@ pub(super) struct World {
 impl World {
     pub(super) fn new(seed: u64, checker: Checker) -> World {
         let mut random = Random::new(seed);
-        let voters = *random.pick(&[0b10, 0b1110, 0b1110, 0b11_1110]);
+        let voters: u8 = *random.pick(&[0b10, 0b1110, 0b1110, 0b11_1110]);
         let clients = Clients {
             nodes: Arc::default(),
             observed: Arc::default(),
@@ -50,12 +54,15 @@ impl World {
             is_calm: random.chance(300),
         };
         clients.observed.lock().needed = voters;
+        clients.observed.lock().voters_min = voters.count_ones();
         World {
             random,
             checker,
             network: Network::default(),
             first: Roster { voters, members: voters },
             disks: BTreeMap::new(),
+            replaced: BTreeSet::new(),
+            unsettled: None,
             clients,
             history: Vec::new(),
         }
@@ -89,13 +96,14 @@ impl World {
             return Ok(());
         }
         let (life, ledger) = (Life::begin(), Ledger::default());
+        let may_form = self.first.has(id) && !self.replaced.contains(&id);
         let config = GroupConfig {
             group: GROUP,
             node_id: id,
             role: Role::Voter,
             cluster: Arc::new(|| None),
             dir: "log".into(),
-            voters: self.first.members().addresses.into_iter().filter(|_| self.first.has(id)).collect(),
+            voters: self.first.members().addresses.into_iter().filter(|_| may_form).collect(),
             deployment: dohle_raft::Deployment::default(),
             bootstrap: NODES.map(|id| id.to_string()).collect(),
             peers: self.network.exit_of(id, &life),
@@ -126,7 +134,8 @@ impl World {
         let everybody: Vec<NodeId> = NODES.collect();
         let leader = self.clients.leader().filter(|_| self.random.chance(500));
         let id = leader.map_or_else(|| *self.random.pick(&everybody), |(id, _)| id);
-        match self.random.below(12) {
+        match self.random.below(14) {
+            12.. => self.replace_disk(id).await?,
             0 | 1 => self.kill(id),
             2..=5 => {
                 for id in NODES {
@@ -150,6 +159,23 @@ impl World {
 
     fn is_needed(&self, id: NodeId) -> bool {
         self.clients.observed.lock().needed & 1 << id != 0
+    }
+
+    /// Restarts a member on an empty disk, if a majority keeps its logs.
+    async fn replace_disk(&mut self, id: NodeId) -> Result<(), Violation> {
+        let is_settled = |node: &Arc<Member>| node.group.has_caught_up() && !node.group.is_recovering();
+        self.unsettled
+            .take_if(|id| self.clients.nodes.lock().get(id).is_some_and(is_settled));
+        let voters_min = self.clients.observed.lock().voters_min;
+        if self.unsettled.is_some() || voters_min < 3 || self.history.is_empty() || !self.is_needed(id) {
+            return Ok(());
+        }
+        self.kill(id);
+        self.disks.insert(id, FaultyDisk::new());
+        self.replaced.insert(id);
+        self.unsettled = Some(id);
+        self.checker.line("disk", 0, format_args!("{id}"), "NewDisk");
+        self.start(id).await
     }
 
     fn stop_those_that_left(&mut self) {

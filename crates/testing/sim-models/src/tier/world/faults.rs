@@ -48,8 +48,11 @@ impl World {
                 self.store_down_until_ms = self.now_ms() + self.long_delay_ms();
                 self.count("outage");
             }
-            8 if self.plan.cleaner.is_none() => {
+            8 if self.plan.cleaner.is_none() || self.plan.has_more_operations => {
                 let is_disabled = self.random.chance(400);
+                if is_disabled && self.plan.cleaner.is_some() {
+                    self.count("copy.disable with compaction");
+                }
                 self.note("copy.disable", format_args!("{is_disabled}"));
                 self.publish(|next| next.policy.copy_disabled = is_disabled);
             }
@@ -116,10 +119,14 @@ impl World {
         }
     }
 
-    /// A new process never leads in the epoch of the old one.
+    /// After a clean stop, the new process leads in the epoch of the old one, whose requests may still be in flight.
     pub(super) fn restart(&mut self, node: usize) {
         if self.metadata().leader == Some(node) {
-            self.elect(None);
+            if self.plan.has_more_operations && self.random.chance(600) {
+                self.count("restarted in its epoch");
+            } else {
+                self.elect(None);
+            }
         }
         self.nodes[node].is_down = false;
         self.apply(node, self.metadata().version);

@@ -22,7 +22,8 @@ impl World {
             id: marker.producer_id,
             epoch: marker.epoch,
         };
-        self.marked.insert(number, (id.to_owned(), producer, partition));
+        self.marked
+            .insert(number, (id.to_owned(), producer, partition, self.coordinator.incarnation));
         let connection = self.marker_connections[partition];
         let marker = Marker { connection, ..marker };
         let call = MarkerCall {
@@ -66,13 +67,16 @@ impl World {
         }
     }
 
-    /// Only the first answer counts; after a timeout, the next marker takes another connection.
+    /// Only the first answer counts, and only for the load that sent the marker; after a timeout, the next marker takes another connection.
     pub(super) fn on_marked(&mut self, number: u64, result: MarkerResult) {
-        let Some((id, producer, partition)) = self.marked.remove(&number) else {
+        let Some((id, producer, partition, incarnation)) = self.marked.remove(&number) else {
             return;
         };
         if result == MarkerResult::Refused(ErrorCode::RequestTimedOut) {
             self.marker_connections[partition] = self.number();
+        }
+        if incarnation != self.coordinator.incarnation && self.mutant != Some(Mutant::ResultOfEarlierLoad) {
+            return;
         }
         let request = TxnRequest::Markers {
             id,
