@@ -62,6 +62,8 @@ enum Attempt<T> {
     Decided(T),
     /// The target is not the active controller; the request had no effect.
     NoController,
+    /// The idempotent request is to be resent, but this copy may still take effect.
+    Abandoned,
 }
 
 impl ControllerClient {
@@ -175,6 +177,7 @@ impl ControllerClient {
         request: R,
         deadline: Instant,
     ) -> Result<(R::Response, Offset), Refusal> {
+        let mut was_resent = false;
         loop {
             let attempt = match self.other_leader() {
                 Some(leader) => self.send(&leader, client, &request, deadline).await?,
@@ -186,9 +189,12 @@ impl ControllerClient {
                 },
             };
             match attempt {
+                Attempt::Decided((response, offset)) if was_resent => return Ok((R::after_resend(response), offset)),
                 Attempt::Decided(decided) => return Ok(decided),
-                Attempt::NoController => self.back_off(deadline).await?,
+                Attempt::NoController => {}
+                Attempt::Abandoned => was_resent = true,
             }
+            self.back_off(deadline).await?;
         }
     }
 
@@ -305,7 +311,7 @@ impl ControllerClient {
         let response = tokio::select! {
             response = response => response,
             // The old leader may be paused or partitioned.
-            () = self.replaced(leader), if R::IS_IDEMPOTENT => return Ok(Attempt::NoController),
+            () = self.replaced(leader), if R::IS_IDEMPOTENT => return Ok(Attempt::Abandoned),
         };
         match response {
             Ok(response) => match ErrorCode::from_code(response.error_code) {
@@ -315,11 +321,11 @@ impl ControllerClient {
                 }
                 ErrorCode::NotController => Ok(Attempt::NoController),
                 // Its metadata log has failed, so it will not be the controller for long.
-                ErrorCode::KafkaStorageError if R::IS_IDEMPOTENT => Ok(Attempt::NoController),
+                ErrorCode::KafkaStorageError if R::IS_IDEMPOTENT => Ok(Attempt::Abandoned),
                 code => Err(Refusal::new(code, response.error_message.unwrap_or_default())),
             },
             Err(_) if Instant::now() >= deadline => Err(self.timed_out()),
-            Err(_) if R::IS_IDEMPOTENT => Ok(Attempt::NoController),
+            Err(_) if R::IS_IDEMPOTENT => Ok(Attempt::Abandoned),
             Err(error) => Err(Refusal::new(
                 ErrorCode::RequestTimedOut,
                 format!("The connection to the controller was lost, and the outcome of the request is unknown: {error}"),

@@ -8,7 +8,7 @@ use dohle_protocol::messages::allocate_producer_ids::{AllocateProducerIdsRequest
 use dohle_protocol::messages::alter_client_quotas::AlterClientQuotasRequest;
 use dohle_protocol::messages::alter_configs::AlterConfigsRequest;
 use dohle_protocol::messages::alter_mirror::AlterMirrorRequest;
-use dohle_protocol::messages::alter_partition::AlterPartitionRequest;
+use dohle_protocol::messages::alter_partition::{AlterPartitionRequest, AlterPartitionResponse};
 use dohle_protocol::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
 use dohle_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
@@ -52,6 +52,11 @@ impl From<ControllerError> for Refusal {
 pub trait ControllerApi: Authorize<Response: Send> + Clone + Send + Sync + 'static {
     /// Whether a retry is safe: apart from skipped epochs and ids, it has the effect of a single request.
     const IS_IDEMPOTENT: bool = true;
+
+    /// What the response to a resent request says, given that an earlier copy may still take effect.
+    fn after_resend(response: Self::Response) -> Self::Response {
+        response
+    }
 
     /// The version in which the request is forwarded: the newest, unless an older one carries more.
     fn version(&self) -> i16 {
@@ -115,7 +120,17 @@ decided! {
     DeleteAcls(DeleteAclsRequest): Ok, {
         const IS_IDEMPOTENT: bool = false;
     }
-    AlterPartition(AlterPartitionRequest): Ok, {}
+    AlterPartition(AlterPartitionRequest): Ok, {
+        /// A leader stops waiting for a follower that the controller has rejected. But the follower may be eligible again when the earlier
+        /// copy arrives, so the leader has to treat the outcome as unknown.
+        fn after_resend(mut response: AlterPartitionResponse) -> AlterPartitionResponse {
+            let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+            for partition in partitions.filter(|partition| partition.error_code == ErrorCode::IneligibleReplica.code()) {
+                partition.error_code = ErrorCode::RequestTimedOut.code();
+            }
+            response
+        }
+    }
     ElectLeaders(ElectLeadersRequest): Ok, {}
     AlterPartitionReassignments(AlterPartitionReassignmentsRequest): Ok, {}
     ListPartitionReassignments(ListPartitionReassignmentsRequest): Ok, {}

@@ -80,3 +80,27 @@ fn fields_of_old_versions_are_still_sent() {
         assert_eq!(returned(&request, &response), Ok(response));
     }
 }
+
+#[test]
+fn the_rejection_of_a_resent_isr_change_leaves_its_outcome_unknown() {
+    use ErrorCode::{FencedLeaderEpoch, IneligibleReplica, RequestTimedOut};
+    use dohle_protocol::messages::alter_partition::{PartitionResult, TopicResult};
+    let response = |errors: [ErrorCode; 3]| {
+        let partitions = errors.map(|error| PartitionResult {
+            error_code: error.code(),
+            ..PartitionResult::default()
+        });
+        let topic = TopicResult {
+            partitions: partitions.into(),
+            ..TopicResult::default()
+        };
+        AlterPartitionResponse {
+            topics: vec![topic],
+            ..AlterPartitionResponse::default()
+        }
+    };
+    assert_eq!(
+        AlterPartitionRequest::after_resend(response([ErrorCode::None, IneligibleReplica, FencedLeaderEpoch])),
+        response([ErrorCode::None, RequestTimedOut, FencedLeaderEpoch])
+    );
+}
