@@ -21,6 +21,9 @@ pub(crate) const TRANSACTIONAL_ID_WARNING_INTERVAL: Duration = Duration::from_se
 /// Open transactions in one request to a coordinator.
 pub(crate) const TRANSACTIONS_PER_LOOKUP_MAX: usize = 10_000;
 
+/// A coordinator refuses to search its logs if it cannot catch up with the controller's metadata within this time.
+pub(crate) const LOOKUP_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The coordinator may have to read its logs for the response.
 pub(crate) const TRANSACTION_LOOKUP_TIMEOUT: Duration = Duration::from_secs(120);
 

@@ -156,7 +156,17 @@ impl<M: Machine> Shard<M> {
 
     /// Processes a request. Its records are appended when this returns; the reply follows once they are acknowledged.
     pub(super) fn ask(self: &Arc<Shard<M>>, caller: &Caller, request: M::Request) -> Result<PendingReply<M>, ErrorCode> {
-        self.ask_if(caller, request, || Ok(()))
+        self.ask_if(caller, request, |_| Ok(()))
+    }
+
+    /// Like [`Shard::ask`], and also returns the end of the records that the response reflects.
+    pub(super) fn ask_with_log_end(self: &Arc<Shard<M>>, request: M::Request) -> Result<(PendingReply<M>, Offset), ErrorCode> {
+        let mut log_end = Offset::ZERO;
+        let pending = self.ask_if(&INTERNAL_CALLER, request, |appended| {
+            log_end = appended;
+            Ok(())
+        })?;
+        Ok((pending, log_end))
     }
 
     /// Like [`Shard::ask`], for a request that writes in a transaction. [`ProduceError::Unverified`] means that the transaction coordinator
@@ -168,7 +178,7 @@ impl<M: Machine> Shard<M> {
         committer: TransactionalCommitter,
     ) -> Result<PendingReply<M>, ProduceError> {
         let mut refused = None;
-        let pending = self.ask_if(caller, request, || {
+        let pending = self.ask_if(caller, request, |_| {
             let entered = self.replica.enter_transaction(self.leader_epoch, committer);
             entered.map_err(|error| refused.insert(error).error_code())
         });
@@ -179,7 +189,7 @@ impl<M: Machine> Shard<M> {
         self: &Arc<Shard<M>>,
         caller: &Caller,
         request: M::Request,
-        may: impl FnOnce() -> Result<(), ErrorCode>,
+        may: impl FnOnce(Offset) -> Result<(), ErrorCode>,
     ) -> Result<PendingReply<M>, ErrorCode> {
         let token = self.new_token();
         let fresh_id = if M::needs_fresh_id(&request) { Uuid::new_v4() } else { Uuid::nil() };
@@ -188,7 +198,7 @@ impl<M: Machine> Shard<M> {
             if active.waiting.len() >= limits::SHARD_REPLIES_MAX {
                 return Err(ErrorCode::CoordinatorNotAvailable);
             }
-            may()?;
+            may(active.appended)?;
             active.waiting.insert(token, sender);
             active.machine.set_client_bytes_max(active.client_bytes.available());
             Ok(active.machine.decide(now_ms, caller, token, fresh_id, request))

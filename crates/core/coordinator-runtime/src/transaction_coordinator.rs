@@ -28,6 +28,7 @@ use crate::shard_table::ShardTable;
 
 pub struct TransactionCoordinator {
     pub shards: ShardTable<TxnShard>,
+    pub(super) controller: Arc<ControllerClient>,
     pub(super) actions: Arc<PendingActions>,
     pub(super) metrics: Arc<TransactionMetrics>,
     clients: Arc<Mutex<TransactionalClients>>,
@@ -124,10 +125,11 @@ impl TransactionCoordinator {
             topic_name::TRANSACTION_STATE,
             |settings| &settings.transactions.topic,
             Arc::clone(&node),
-            controller,
+            Arc::clone(&controller),
         );
         TransactionCoordinator {
             shards: ShardTable::new(node, topic, environment, 0),
+            controller,
             actions,
             metrics,
             clients,
