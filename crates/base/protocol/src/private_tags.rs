@@ -7,6 +7,8 @@
 pub const DELETE_EPOCH: u32 = 10_000;
 /// In a marker of WriteTxnMarkers: the time at which the transaction was decided.
 pub const DECISION_TIME: u32 = 20_000;
+/// In a WriteTxnMarkers request: how many milliseconds the leader may wait for the markers to be committed (uint32).
+pub const COMMIT_WAIT: u32 = 20_000;
 /// In a node's CreateTopics request for an internal topic: the configured replication factor (int16).
 pub const CONFIGURED_FACTOR: u32 = 20_000;
 /// In DescribeLogDirs and DescribeQuorum: a request for a [node report](crate::node_report), or the report.

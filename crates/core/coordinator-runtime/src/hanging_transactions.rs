@@ -122,7 +122,7 @@ async fn end(node: &ReplicaNode, groups: &GroupCoordinator, replica: &LocalRepli
         },
         partitions: vec![(replica.topic.to_string(), vec![replica.partition.0])],
     };
-    let outcomes = transaction_markers::write_markers(&node.replicas, groups, &[ended]).await;
+    let outcomes = transaction_markers::write_markers(&node.replicas, groups, &[ended], limits::MARKER_COMMIT_WAIT_MAX).await;
     let outcome = outcomes.map_or(ErrorCode::RequestTimedOut, |outcomes| outcomes[0]);
     let (topic, partition, producer, since) = (&replica.topic, replica.partition.0, open.producer_id, open.first_offset);
     if !outcome.is_none() {

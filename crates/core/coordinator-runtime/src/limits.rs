@@ -75,6 +75,9 @@ pub(crate) const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// A marker that is not committed within this time gets a timeout error, and its sender retries.
 pub(crate) const MARKER_COMMIT_WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// How long a marker that is not committed may delay the responses to other markers. It is then resent where it delays no new ones.
+pub(crate) const MARKER_FIRST_WAIT: Duration = Duration::from_millis(500);
+
 /// Lags that one scrape of the metrics may hold; further ones are counted, not shown.
 pub(crate) const GROUP_LAGS_PER_SCRAPE_MAX: usize = 10_000;
 

@@ -24,7 +24,7 @@ use crate::pending_actions::PendingAction;
 use crate::shard_services::ShardId;
 use crate::transaction_coordinator::TransactionCoordinator;
 use crate::transaction_markers::EndedTransaction;
-use crate::{marker_channel, transaction_markers};
+use crate::{limits, marker_channel, transaction_markers};
 
 /// Markers of transaction version 2 have an epoch of their own (KIP-1228).
 const OWN_EPOCH_VERSION: i8 = 2;
@@ -145,7 +145,8 @@ impl MarkerSender {
         let mut writing = Box::pin(async move {
             // Treat it as if it arrived on a new connection.
             let ended = pending.ended(sender.node.services.connections.next());
-            match transaction_markers::write_markers(&sender.node.replicas, &sender.groups, &[ended]).await {
+            match transaction_markers::write_markers(&sender.node.replicas, &sender.groups, &[ended], limits::MARKER_COMMIT_WAIT_MAX).await
+            {
                 Ok(outcomes) => {
                     let results = pending.partitions.iter().zip(outcomes);
                     sender.report(&pending, results.map(|(partition, error)| (partition, result_of(error))).collect());
@@ -170,7 +171,14 @@ impl MarkerSender {
     }
 
     /// Reports the results for one transaction from a leader's response, in which each producer id occurs at most once.
-    pub(super) fn on_response(&self, pending: &PendingMarker, results: &[WritableTxnMarkerResult]) {
+    ///
+    /// If the leader `has_waited` for the whole time allowed, the partitions that timed out are not reported. Their marker is returned.
+    pub(super) fn on_response(
+        &self,
+        pending: &PendingMarker,
+        results: &[WritableTxnMarkerResult],
+        has_waited: bool,
+    ) -> Option<PendingMarker> {
         let of_producer = results.iter().filter(|result| result.producer_id == pending.producer.id.0);
         let mut codes: BTreeMap<(&str, i32), i16> = BTreeMap::new();
         for topic in of_producer.flat_map(|result| &result.topics) {
@@ -182,7 +190,16 @@ impl MarkerSender {
             let error = code.map_or(ErrorCode::UnknownServerError, |code| ErrorCode::from_code(*code));
             (partition, result_of(error))
         });
-        self.report(pending, results.collect());
+        let is_slow =
+            |(_, result): &(TopicPartition, MarkerResult)| has_waited && *result == MarkerResult::Refused(ErrorCode::RequestTimedOut);
+        let (slow, known): (Vec<_>, Vec<_>) = results.partition(is_slow);
+        self.report(pending, known);
+        (!slow.is_empty()).then(|| pending.part(slow.into_iter().map(|(partition, _)| partition).collect()))
+    }
+
+    /// Whether the load of the shard that asked for this marker still exists.
+    pub(super) fn is_wanted(&self, pending: &PendingMarker) -> bool {
+        self.transactions.shards.for_load(pending.shard_id).is_some()
     }
 
     /// Reports the same error for all partitions: none is known to have the marker.

@@ -1,5 +1,7 @@
 //! Writes transaction markers to the partitions that this broker leads. Those for `__consumer_offsets` go through the group coordinator.
 
+use std::time::Duration;
+
 use dohle_metadata::topic_name;
 use dohle_protocol::id::LeaderEpoch;
 use dohle_protocol::wire::TaggedFields;
@@ -24,6 +26,22 @@ pub fn decision_time(fields: &TaggedFields) -> Option<i64> {
     Some(i64::from_be_bytes(content[..].try_into().ok()?)).filter(|ms| *ms >= 0)
 }
 
+pub(crate) fn with_commit_wait(wait: Duration) -> TaggedFields {
+    let mut fields = TaggedFields::default();
+    let wait_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
+    fields.push(private_tags::COMMIT_WAIT, wait_ms.to_be_bytes().to_vec().into());
+    fields
+}
+
+/// How long a WriteTxnMarkers request with these fields waits for its markers to be committed.
+pub fn commit_wait(fields: &TaggedFields) -> Duration {
+    let content = fields.iter().find(|(tag, _)| *tag == private_tags::COMMIT_WAIT);
+    let wait_ms = content
+        .and_then(|(_, content)| content[..].try_into().ok())
+        .map_or(u32::MAX, u32::from_be_bytes);
+    Duration::from_millis(wait_ms.into()).min(limits::MARKER_COMMIT_WAIT_MAX)
+}
+
 /// The outcome of one transaction, and the partitions to write it to.
 #[derive(Debug, Clone)]
 pub struct EndedTransaction {
@@ -37,11 +55,12 @@ pub struct EndedTransaction {
 pub struct Reconnect;
 
 /// Waits until the markers are committed or have failed, and returns each partition's result in the order of `ended`. REQUEST_TIMED_OUT
-/// means that the marker is written and may still be committed; a retry gets the result.
+/// means that the marker is written and was not committed within `wait`; a retry gets the result.
 pub async fn write_markers(
     replicas: &ReplicaTable,
     groups: &GroupCoordinator,
     ended: &[EndedTransaction],
+    wait: Duration,
 ) -> Result<Vec<ErrorCode>, Reconnect> {
     // Append all before waiting for any, so that one fsync covers them.
     let mut written = Vec::new();
@@ -56,7 +75,7 @@ pub async fn write_markers(
             }
         }
     }
-    let deadline = Instant::now() + limits::MARKER_COMMIT_WAIT_MAX;
+    let deadline = Instant::now() + wait;
     let mut outcomes = Vec::with_capacity(written.len());
     for committed in written {
         outcomes.push(match committed {

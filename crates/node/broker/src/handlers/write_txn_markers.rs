@@ -33,7 +33,8 @@ pub(crate) async fn handle(
     let is_node = ctx.client_id.as_deref().is_some_and(is_client_id_of_node) && broker.authorizer.may_be_node(ctx);
     // A marker with a stale epoch from a coordinator is only a retry, so the epoch is checked only for senders that are not brokers.
     let stale = if is_node { Vec::new() } else { stale_epochs(broker, &ended) };
-    let Ok(mut outcomes) = transaction_markers::write_markers(&broker.replicas, &broker.groups, &ended).await else {
+    let wait = transaction_markers::commit_wait(&request.unknown_tagged_fields);
+    let Ok(mut outcomes) = transaction_markers::write_markers(&broker.replicas, &broker.groups, &ended, wait).await else {
         return HandlerResponse::Close("a transaction marker may have been resent on another connection".to_owned());
     };
     for (outcome, is_stale) in outcomes.iter_mut().zip(stale) {
