@@ -31,6 +31,7 @@ pub struct Manifest {
     /// The records below this offset are durable.
     pub synced_end: Offset,
     /// No gap in the offsets precedes a batch that reaches this offset, including batches that are appended later.
+    /// In a compacted log, it also bounds the records in whose favour others were removed.
     pub gaps_end: Offset,
     /// Whether the manifest was written at a clean shutdown, so that the last segment's entry is complete too.
     pub is_closed: bool,

@@ -408,6 +408,15 @@ impl ReadView {
         }
         Ok(producers.state)
     }
+
+    /// The last stable offset that the log would have if it ended at `end`. Blocks.
+    pub fn last_stable_offset_at(&self, disk: &dyn Disk, end: Offset, now_ms: i64) -> io::Result<Offset> {
+        let producers = self.producers_at(disk, end, now_ms)?;
+        let open = producers.open_transactions().map(|txn| txn.first_offset);
+        // Compaction may have removed the batches of these.
+        let aborted_later = self.aborted_transactions(end, end).into_iter().map(|txn| txn.first_offset);
+        Ok(open.chain(aborted_later).fold(end, Offset::min))
+    }
 }
 
 /// Removes the snapshots below `end` with an open transaction. Once compaction removes its marker, a replay would never end it.

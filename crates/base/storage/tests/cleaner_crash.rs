@@ -88,6 +88,11 @@ fn check_content(log: &Mutex<PartitionLog>, when: &str) {
     for entry in latest.values() {
         assert!(found.contains(entry), "{when}: {entry:?} is missing in {found:?}");
     }
+    // A record is gone only if the log knows that it relies on the successor.
+    for gone in all.iter().filter(|entry| !aborted(entry) && !found.contains(entry)) {
+        let successor = Offset(latest[&gone.1].0);
+        assert!(log.lock().has_compaction_relied_on(successor).unwrap(), "{when}: {gone:?}");
+    }
     // Each remaining aborted record must be covered by the transaction index.
     let view = log.lock().read_view();
     let aborted_txns = view.aborted_transactions(Offset(0), view.log_end_offset());

@@ -135,6 +135,11 @@ impl Cleaning {
         &self.dir
     }
 
+    /// The offset at which the round ends at the latest.
+    pub(crate) fn end(&self) -> Offset {
+        self.segments.last().map_or(self.first_dirty, |(_, end)| *end)
+    }
+
     pub(crate) fn is_stopped(&self) -> bool {
         self.stop.load(Ordering::Acquire)
     }
@@ -200,8 +205,7 @@ impl Cleaning {
 
     /// Builds the offset map from the dirty section, until that ends or the map is full.
     fn build_offset_map<C: CleanerControl>(&self, limits: CleanerLimits, meter: &Meter<'_, C>) -> Result<OffsetMap, CleanError> {
-        let end = self.segments.last().map_or(self.first_dirty, |(_, end)| *end);
-        let mut keys = OffsetMap::new(limits, self.first_dirty, (end - self.first_dirty).max(0) as u64);
+        let mut keys = OffsetMap::new(limits, self.first_dirty, (self.end() - self.first_dirty).max(0) as u64);
         // Skip earlier aborts: their markers are not read here, so their producers' next transactions would look aborted.
         let ahead = self.aborted.iter().filter(|txn| txn.last_offset >= self.first_dirty);
         let mut txns = CleanedTxns::new(ahead.copied().collect());

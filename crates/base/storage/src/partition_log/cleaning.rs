@@ -51,6 +51,26 @@ impl PartitionLog {
         self.cleaning.cleaned_to = offset;
     }
 
+    /// Compaction has relied only on the records below this offset, and on the outcomes of their transactions.
+    ///
+    /// Unlike [`PartitionLog::cleaned_to`], it covers unfinished rounds, and batches that another replica had compacted.
+    pub fn compacted_end(&self) -> Offset {
+        match self.cleaning.cleaned_to {
+            None if !self.config.compact => Offset::ZERO,
+            cleaned_to => self.gaps.end.max(cleaned_to.unwrap_or_default()),
+        }
+    }
+
+    /// Whether the records below `offset` may be incomplete without the later ones, because of compaction. May read a segment.
+    pub fn has_compaction_relied_on(&self, offset: Offset) -> Result<bool, LogError> {
+        let end = self.compacted_end();
+        if end <= self.log_start || offset <= self.log_start {
+            return Ok(false);
+        }
+        let stable = || self.read_view().last_stable_offset_at(&**self.dir.disk(), offset, self.seen_ms);
+        Ok(end > offset || end > stable().map_err(|source| self.error("reading the producers of", source))?)
+    }
+
     /// Measures the dirty section of the closed segments below `last_stable_offset`.
     pub fn dirtiness(&self, last_stable_offset: Offset, now_ms: i64) -> Result<Dirtiness, LogError> {
         let first_dirty = match self.cleaning.cleaned_to {
@@ -92,7 +112,8 @@ impl PartitionLog {
         let range = self.find_unchanged(round, old).ok_or(CleanError::Stopped)?;
         let end = self.segments[range.end].base_offset();
         // Allow offset gaps in the cleaned segment, because a truncation can make it the last one, which recovery checks for gaps.
-        self.gaps.extend_to(end);
+        // Later segments of the round have the records that supersede the removed ones.
+        self.gaps.extend_to(end.max(round.end()));
         self.cleaning.announced = Some(Swap { segment: new.entry(), end });
         Ok(self.prepare_manifest(&self.describe_from(0)))
     }

@@ -1,4 +1,6 @@
 //! Tracks where a log may skip offsets, so that recovery can distinguish a gap before its last batch from a corrupt base offset.
+//!
+//! The same offset bounds the records that compaction has relied on ([`PartitionLog::compacted_end`]), and makes that bound durable.
 
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::id::Offset;
@@ -10,8 +12,10 @@ pub(super) const ANYWHERE: Offset = Offset(i64::MAX);
 
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
-    /// The offset after the last batch that may follow a gap.
-    end: Offset,
+    /// No batch at or above this offset follows a gap, or has superseded a record that is gone.
+    pub(super) end: Offset,
+    /// Whether the last append lacked records, which the log that it came from had removed.
+    is_in_last_append: bool,
     /// Whether the stored list of segments allows further gaps, so that a follower of a compacted log rewrites it only once per segment.
     is_open: bool,
 }
@@ -36,14 +40,24 @@ impl PartitionLog {
     #[inline]
     pub(super) fn announce_gaps<'a>(&mut self, headers: impl Iterator<Item = &'a BatchHeader>) -> Result<(), LogError> {
         let mut expected = self.log_end;
+        self.gaps.is_in_last_append = false;
         for header in headers {
             if header.base_offset > expected {
                 self.open_gaps()?;
                 self.gaps.extend_to(header.next_offset());
             }
+            self.gaps.is_in_last_append |= header.base_offset > expected || header.record_count <= header.last_offset_delta;
             expected = header.next_offset();
         }
         Ok(())
+    }
+
+    /// Call it after a follower's append. If the leader had compacted those batches, any committed record may have superseded the missing ones.
+    pub fn inherit_compaction(&mut self, leader_high_watermark: Offset) {
+        if self.gaps.is_in_last_append && self.config.compact && self.gaps.end < leader_high_watermark {
+            self.gaps.end = leader_high_watermark;
+            self.manifest.mark_outdated();
+        }
     }
 
     #[cold]

@@ -126,6 +126,10 @@ impl PartitionLog {
         self.epochs.truncate_from_start(self.earliest_offset());
         self.config = Arc::clone(&other.config);
         self.set_cleaned_to(other.cleaned_to());
+        if self.gaps.end < other.gaps.end {
+            self.gaps.end = other.gaps.end;
+            self.manifest.mark_outdated();
+        }
         self.seen_ms = other.seen_ms;
         self.write_buffers.clone_from(&other.write_buffers);
         self.durability.on_move();

@@ -183,7 +183,10 @@ impl PartitionLog {
         let deleted_below = manifest.log_start.max(found.state.log_start.unwrap_or_default());
         let losses_from = (found.state.kind == LogKind::Partition && tail.writer == Writer::Dohle).then_some(deleted_below);
         let prefixes = self.recover_segments(verified_from, tail, losses_from)?;
-        self.gaps.extend_to(manifest.gaps_end.min(self.log_end));
+        // A new log has no manifest yet, and only the gaps that were just found in its one segment.
+        if self.manifest.exists() || tail.writer != Writer::Dohle {
+            self.gaps.extend_to(manifest.gaps_end.min(self.log_end));
+        }
         let synced = self.log_end.min(tail.synced_end());
         self.durability = Durability::of_found_log(synced, intact);
         self.find_durable_mark(found.files.has_durable_mark, found.state.is_replicated);
