@@ -63,6 +63,22 @@ impl LocalReplica {
         );
     }
 
+    /// Has the log replaced like a damaged one, if compaction has relied on records that the leader lacks.
+    pub(super) fn request_copy(&self, state: &mut State) {
+        let (was_whole, log) = (state.integrity.is_whole(), state.log_extent());
+        if state.integrity.on_damage(log) {
+            tracing::warn!(
+                "{}-{}: compaction has removed records in favour of later ones that the leader does not have. This replica leaves the ISR, \
+                 and is copied again",
+                self.topic,
+                self.partition.0
+            );
+        }
+        if was_whole {
+            self.services.replica_reports.add(self.this.clone());
+        }
+    }
+
     /// Reports the damage that a failed read has marked in the log, if there is any.
     pub(crate) fn report_marked_damage(&self, why: &dyn Display) {
         if self.inspect(PartitionLog::has_damage) == Ok(true) {
@@ -283,6 +299,10 @@ impl LocalReplica {
         let Ok(mut guard) = self.lock() else { return false };
         let state = &mut *guard;
         let is_deleted = self.forget_deleted_damage(state);
+        // A leader keeps the records that its compaction has relied on.
+        if state.replica.is_leader() && std::mem::take(&mut state.storage.needs_copy) {
+            state.integrity.on_repaired(state.log_extent());
+        }
         let consequences = state.integrity.on_metadata(reliance, state.log_extent());
         if consequences.removes_marker {
             self.persist_loss(state, None);

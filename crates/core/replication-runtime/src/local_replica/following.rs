@@ -113,7 +113,14 @@ impl LocalReplica {
     ) -> FetcherStep {
         let has_records = !records.is_empty();
         let first_batch = has_records.then(|| BatchHeader::parse(&records).ok()).flatten();
-        let records = has_records.then_some(FetchedRecords { records, now });
+        let records = match result {
+            FetchResult::Records { high_watermark, .. } if has_records => Some(FetchedRecords {
+                records,
+                leader_high_watermark: high_watermark,
+                now,
+            }),
+            _ => None,
+        };
         let mut effects = Vec::new();
         let (step, to_set_aside, leader_epoch) = {
             let Ok(mut guard) = self.lock() else { return FetcherStep::Ignore };
@@ -141,6 +148,9 @@ impl LocalReplica {
                     // Sync while catching up, or the kernel would flush the whole backlog at once and stall other syncs. No request waits.
                     effects.push(Effect::Sync);
                 }
+            }
+            if state.storage.needs_copy {
+                self.request_copy(state);
             }
             (step, state.storage.set_aside.take_pending(), state.role().leader_epoch())
         };

@@ -38,6 +38,11 @@ impl LocalReplica {
         (state.integrity.awaits_repair() && is_following && state.check_writable().is_ok()).then_some(RepairSource { leader, epoch })
     }
 
+    /// Whether only a new copy of the log can repair it, although its batches may be intact.
+    pub(crate) fn needs_copy(&self) -> bool {
+        self.lock().is_ok_and(|state| state.storage.needs_copy)
+    }
+
     /// Overwrites damaged bytes with the batches of another replica, durably. Blocks.
     pub(crate) fn patch(&self, range: &DamagedRange, batches: &Bytes) -> Result<(), PatchError> {
         let patched = {
@@ -61,7 +66,7 @@ impl LocalReplica {
         {
             let Ok(mut state) = self.lock() else { return false };
             let log = state.log_extent();
-            if !state.integrity.on_repaired(log) {
+            if state.storage.needs_copy || !state.integrity.on_repaired(log) {
                 return false;
             }
         }

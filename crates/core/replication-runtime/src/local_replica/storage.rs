@@ -33,6 +33,8 @@ pub(super) struct ReplicaStorage {
     /// The leader epochs and producer state with which a follower restarts its log at the end of the tiered records.
     pub(super) seed: Option<Box<TierSeed>>,
     pub(super) set_aside: SetAsideState,
+    /// Compaction has relied on records that the leader lacks, so a truncation would leave this log without keys that the leader has.
+    pub(super) needs_copy: bool,
     services: Arc<ReplicaServices>,
     /// The policy in `settings` that applies to the present size of the ISR.
     flush: FlushPolicy,
@@ -51,6 +53,7 @@ pub(super) struct LeaderBatch<'a> {
 
 pub(super) struct FetchedRecords {
     pub(super) records: Bytes,
+    pub(super) leader_high_watermark: Offset,
     pub(super) now: Instant,
 }
 
@@ -70,6 +73,7 @@ impl ReplicaStorage {
             last_append: None,
             seed: None,
             set_aside: SetAsideState::default(),
+            needs_copy: false,
             services: Arc::clone(services),
             flush: settings.flush(1),
             has_logged_error: false,
@@ -206,6 +210,18 @@ impl ReplicaStorage {
     /// deleted here, and would never end a transaction that began in them.
     fn may_diverge_before_start(&self, offset: Offset, high_watermark: Offset) -> bool {
         offset <= self.log.earliest_offset() && self.set_aside.may_lose_committed(&self.log, offset, high_watermark)
+    }
+
+    /// Refuses a truncation that needs a new copy of the log instead. It does so once: the replica fetches again only if no copy is possible.
+    fn check_compaction(&mut self, offset: Offset, high_watermark: Offset) -> Result<(), WriteError> {
+        // Compaction relies only on committed records. A mirror removes those without an unclean election.
+        let may_be_committed = self.is_mirrored() || self.set_aside.may_lose_committed(&self.log, offset, high_watermark);
+        if self.needs_copy || !may_be_committed || offset >= self.log.log_end_offset() {
+            return Ok(());
+        }
+        let has_relied = bulk::run(bulk::ITEMS_MIN, || self.log.has_compaction_relied_on(offset));
+        self.needs_copy = has_relied.map_err(|error| self.on_follower_error(&AppendError::Storage(error)))?;
+        if self.needs_copy { Err(WriteError::Retriable) } else { Ok(()) }
     }
 
     fn log_truncation(&self, truncation: Truncation) {
@@ -345,6 +361,7 @@ impl ReplicaLog for ReplicaStorage {
         self.location.directory.disk().io_budget().record_append(fetched.records.len());
         let appended = with_inline_writes(true, || self.append_fetched(fetched.records, leader_epoch));
         let info = appended.map_err(|error| self.on_follower_error(&error))?;
+        self.log.inherit_compaction(fetched.leader_high_watermark);
         self.has_logged_error = false;
         self.schedule_flush(fetched.now);
         if info.rolled {
@@ -354,10 +371,11 @@ impl ReplicaLog for ReplicaStorage {
     }
 
     fn truncate(&mut self, truncation: Truncation) -> Result<(), WriteError> {
-        if let Truncation::Diverged { offset, high_watermark } = truncation
-            && !self.set_aside.allows_truncation(&self.log, offset, high_watermark)
-        {
-            return Err(WriteError::Retriable);
+        if let Truncation::Diverged { offset, high_watermark } = truncation {
+            self.check_compaction(offset, high_watermark)?;
+            if !self.set_aside.allows_truncation(&self.log, offset, high_watermark) {
+                return Err(WriteError::Retriable);
+            }
         }
         self.tail.clear();
         self.log_truncation(truncation);
@@ -384,6 +402,7 @@ impl ReplicaLog for ReplicaStorage {
         }
         truncated.map_err(|error| self.on_follower_error(&AppendError::Storage(error)))?;
         self.set_aside.on_truncated();
+        self.needs_copy &= matches!(truncation, Truncation::Diverged { .. });
         self.location.directory.mark_checkpoints_stale();
         Ok(())
     }

@@ -187,7 +187,7 @@ async fn has_intact_batch(
 async fn repair(broker: &ReplicaNode, replica: &Arc<LocalReplica>, source: RepairSource) -> Result<(), RepairError> {
     let leader = Leader::connect(broker, replica, source).await?;
     let is_patched = match repair_need(replica).await {
-        Ok(need) => leader.patch_all(need.ranges).await? && !need.needs_copy,
+        Ok(need) => leader.patch_all(need.ranges).await? && !need.needs_copy && !replica.needs_copy(),
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => false,
         Err(error) => return Err(error.into()),
     };
