@@ -8,9 +8,10 @@ use bytes::Bytes;
 use dohle_client_core::cluster_metadata::ClusterMetadata;
 use dohle_client_core::error::ClientError;
 use dohle_mirror::copy::Failure;
-use dohle_mirror::{Comparison, Difference};
-use dohle_protocol::batch::{self, BatchError, RecordBatch};
-use dohle_protocol::id::Offset;
+use dohle_mirror::{Comparison, Difference, Outcome, Outcomes, ReadBatch};
+use dohle_protocol::batch::{self, BatchError, BatchHeader};
+use dohle_protocol::id::{Offset, ProducerId};
+use dohle_protocol::messages::alter_mirror::MirrorPartition;
 use dohle_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use dohle_protocol::messages::mirror::{MirrorStatus, PartitionStatus};
 use dohle_service::system;
@@ -91,7 +92,9 @@ pub(crate) async fn check_for_lost_tombstones(link: &Link, partition: &Partition
     match compared.as_ref().map_err(|error| error.downcast_ref::<Difference>()) {
         Ok(_) => state.wanted.needs_comparison = state.late_gaps != late_gaps,
         Err(Some(Difference::OnlyMirror(offset))) => partition.fail(&mut state, &Failure::TombstoneExpired(*offset)),
-        Err(Some(Difference::Changed(offset) | Difference::OnlySource(offset))) => partition.fail(&mut state, &Failure::Diverged(*offset)),
+        Err(Some(Difference::Changed(offset) | Difference::Outcome(offset) | Difference::OnlySource(offset))) => {
+            partition.fail(&mut state, &Failure::Diverged(*offset))
+        }
         Err(_) => return compared.map(drop).context("cannot check for expired tombstones"),
     }
     Ok(())
@@ -111,15 +114,17 @@ async fn compare(source: &Source, metadata: &ClusterMetadata, partition: &Partit
     let keys = std::slice::from_ref(&partition.key);
     let lookup = |lookup| async move { anyhow::Ok(Offset(source.offsets(metadata, keys, lookup).await?[&keys[0]])) };
     let start = lookup(Lookup::LogStart).await?.max(log.start);
-    let reader = |source, end| Reader {
+    let reader = |side, end| Reader {
         partition,
-        source,
+        side,
         next: start,
         end,
         batches: VecDeque::new(),
     };
-    let mut ours = reader(None, end);
-    let mut theirs = reader(Some((source, route)), lookup(Lookup::HighWatermark).await?);
+    let sealed_end = stored.is_sealed.then_some(end);
+    let mut ours = reader(Side::Mirror { sealed_end }, end);
+    let stable_end = lookup(Lookup::LastStable).await?;
+    let mut theirs = reader(Side::Source { source, route, stable_end }, lookup(Lookup::HighWatermark).await?);
     let mut comparison = Comparison::new(is_compacted);
     while let Some(last) = [ours.peek().await?, theirs.peek().await?]
         .into_iter()
@@ -127,7 +132,13 @@ async fn compare(source: &Source, metadata: &ClusterMetadata, partition: &Partit
         .min()
         .filter(|last| *last < end)
     {
-        comparison.compare(ours.take(last).as_ref(), theirs.take(last).as_ref())?;
+        match (ours.take(last), theirs.take(last)) {
+            // The stop has aborted this transaction whatever the source did, and compaction has removed it here.
+            (ours, Some(theirs)) if is_compacted && is_empty(ours.as_ref()) && was_aborted_by_stop(&stored, &theirs.batch.header) => {
+                comparison.skip(&theirs)?;
+            }
+            (ours, theirs) => comparison.compare(ours.as_ref(), theirs.as_ref())?,
+        }
         tokio::task::consume_budget().await;
     }
     if comparison.has_unmatched() {
@@ -141,13 +152,32 @@ async fn compare(source: &Source, metadata: &ClusterMetadata, partition: &Partit
     Ok(comparison)
 }
 
+fn is_empty(read: Option<&ReadBatch>) -> bool {
+    read.is_none_or(|it| it.batch.header.record_count == 0)
+}
+
+fn was_aborted_by_stop(stored: &MirrorPartition, header: &BatchHeader) -> bool {
+    header.is_transactional() && stored.aborted_producers.contains(&header.producer_id.0)
+}
+
+#[derive(Clone, Copy)]
+enum Side<'a> {
+    /// The markers from `sealed_end` on are not the source's.
+    Mirror { sealed_end: Option<Offset> },
+    /// The source lists aborted transactions only in fetches below its last stable offset.
+    Source {
+        source: &'a Source,
+        route: Route,
+        stable_end: Offset,
+    },
+}
+
 struct Reader<'a> {
     partition: &'a Partition,
-    /// `None` reads the local log.
-    source: Option<(&'a Source, Route)>,
+    side: Side<'a>,
     next: Offset,
     end: Offset,
-    batches: VecDeque<RecordBatch>,
+    batches: VecDeque<ReadBatch>,
 }
 
 impl Reader<'_> {
@@ -156,19 +186,22 @@ impl Reader<'_> {
         while self.batches.is_empty() && self.next < self.end {
             reads += 1;
             ensure!(reads <= EMPTY_FETCHES_MAX, "no records arrive at offset {}", self.next);
-            let records = match self.source {
-                Some((source, route)) => self.fetch(source, route).await.context("cannot read the source")?,
-                None => self.read().await.context("cannot read the local log")?,
+            let (records, mut outcomes) = match self.side {
+                Side::Mirror { sealed_end } => self.read(sealed_end).await.context("cannot read the local log")?,
+                Side::Source { source, route, stable_end } => self
+                    .fetch_with_outcomes(source, route, stable_end)
+                    .await
+                    .context("cannot read the source")?,
             };
             for batch in batch::batches(records).take_while(|batch| !matches!(batch, Err(BatchError::Cut { .. }))) {
-                let batch = batch?;
-                if batch.header.last_offset() >= self.next {
-                    self.next = batch.header.next_offset();
-                    self.batches.push_back(batch);
+                let read = outcomes.resolve(batch?);
+                if read.batch.header.last_offset() >= self.next {
+                    self.next = read.batch.header.next_offset();
+                    self.batches.push_back(read);
                 }
             }
         }
-        Ok(self.batches.front().map(|batch| batch.header.last_offset()))
+        Ok(self.batches.front().map(|read| read.batch.header.last_offset()))
     }
 
     async fn skip_rest(&mut self, comparison: &mut Comparison) -> Result<()> {
@@ -181,11 +214,11 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn take(&mut self, last: Offset) -> Option<RecordBatch> {
-        self.batches.pop_front_if(|batch| batch.header.last_offset() == last)
+    fn take(&mut self, last: Offset) -> Option<ReadBatch> {
+        self.batches.pop_front_if(|read| read.batch.header.last_offset() == last)
     }
 
-    async fn read(&mut self) -> Result<Bytes> {
+    async fn read(&mut self, sealed_end: Option<Offset>) -> Result<(Bytes, Outcomes)> {
         let request = ReadRequest {
             offset: self.next,
             upper_bound: self.end,
@@ -194,21 +227,47 @@ impl Reader<'_> {
         };
         let replica = &self.partition.replica;
         let view = self.partition.replica.view(self.partition.epoch).map_err(local_error)?;
-        let (records, next) = if (view.log_start_offset..view.log.log_start_offset()).contains(&self.next) {
+        let stable_end = view.last_stable_offset;
+        let (records, next, aborted) = if (view.log_start_offset..view.log.log_start_offset()).contains(&self.next) {
             let read = replica.read_tiered(request).await.map_err(local_error)?;
-            read.map_or((Bytes::new(), self.next), |read| (read.records, read.next_offset))
+            read.map_or((Bytes::new(), self.next, Vec::new()), |it| (it.records, it.next_offset, it.aborted))
         } else {
             let replica = Arc::clone(replica);
-            let reading = system::spawn_blocking(move || replica.read_log(&view.log, view.leader_epoch, request));
-            (reading.await??.records, self.end)
+            let reading = system::spawn_blocking(move || {
+                let read = replica.read_log(&view.log, view.leader_epoch, request)?;
+                let aborted = view.log.aborted_transactions(request.offset, read.next_offset);
+                anyhow::Ok((read.records, request.upper_bound, aborted))
+            });
+            reading.await??
         };
         if records.is_empty() {
             self.next = next;
         }
-        Ok(records)
+        let listed = aborted.iter().map(|txn| {
+            let is_copied = sealed_end.is_none_or(|end| txn.last_offset < end);
+            (
+                txn.first_offset,
+                txn.producer_id,
+                if is_copied { Outcome::Aborted } else { Outcome::Open },
+            )
+        });
+        Ok((records, Outcomes::new(listed, stable_end)))
     }
 
-    async fn fetch(&self, source: &Source, route: Route) -> Result<Bytes> {
+    async fn fetch_with_outcomes(&self, source: &Source, route: Route, stable_end: Offset) -> Result<(Bytes, Outcomes)> {
+        if self.next < stable_end {
+            let committed = self.fetch(source, route, true).await?;
+            if !committed.0.is_empty() {
+                return Ok(committed);
+            }
+        }
+        // Kafka's compaction may leave nothing below the last stable offset. Otherwise a download was in progress, and the caller tries again.
+        let (records, outcomes) = self.fetch(source, route, false).await?;
+        let is_stable = BatchHeader::parse(&records).is_ok_and(|first| first.last_offset() < stable_end);
+        Ok((if is_stable { Bytes::new() } else { records }, outcomes))
+    }
+
+    async fn fetch(&self, source: &Source, route: Route, reads_committed: bool) -> Result<(Bytes, Outcomes)> {
         let (topic, index) = &self.partition.key;
         let max_bytes = limits::READ_BYTES as i32;
         let partitions = vec![FetchPartition {
@@ -228,6 +287,7 @@ impl Reader<'_> {
             max_wait_ms: limits::FETCH_WAIT_MS,
             min_bytes: 1,
             max_bytes,
+            isolation_level: reads_committed.into(),
             topics,
             ..Default::default()
         };
@@ -241,6 +301,9 @@ impl Reader<'_> {
             .and_then(|mut topic| topic.partitions.pop())
             .unwrap_or_default();
         ClientError::check(data.error_code, None)?;
-        old_format::upgrade(data.records.unwrap_or_default(), None).await
+        let aborted = data.aborted_transactions.iter().flatten();
+        let listed = aborted.map(|txn| (Offset(txn.first_offset), ProducerId(txn.producer_id), Outcome::Aborted));
+        let outcomes = Outcomes::new(listed, Offset(if reads_committed { i64::MAX } else { 0 }));
+        Ok((old_format::upgrade(data.records.unwrap_or_default(), None).await?, outcomes))
     }
 }

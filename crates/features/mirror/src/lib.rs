@@ -9,6 +9,7 @@ pub mod completeness;
 pub mod copy;
 mod findings;
 mod limits;
+mod outcomes;
 mod progress;
 pub mod promotion;
 mod selection;
@@ -17,6 +18,7 @@ pub mod summary;
 
 pub use comparison::{Comparison, Difference};
 pub use findings::{Findings, FindingsError, Risk};
+pub use outcomes::{Outcome, Outcomes, ReadBatch};
 pub use progress::Progress;
 pub use selection::{Filter, FilterError, Selection};
 pub use session::FetchSession;

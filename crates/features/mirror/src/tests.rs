@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::copy::{Failure, Position, Rejection, on_gap, on_last_batch, on_out_of_range, on_records, position_after};
 use crate::promotion::{Obstacles, Offsets};
 use crate::summary::Summary;
-use crate::{Comparison, Difference, FetchSession, Progress};
+use crate::{Comparison, Difference, FetchSession, Outcome, Outcomes, Progress};
 
 const AT_10: Position = Position {
     start: Offset(0),
@@ -128,13 +128,42 @@ fn a_gap_after_the_delete_retention_needs_a_comparison_and_fails_an_open_transac
     assert_eq!(on_gap(Offset(5), 1000, 1000, true), Err(Failure::MarkerExpired(Offset(5))));
 }
 
+/// Neither side shows the outcomes of its transactions.
 fn compare(is_compacted: bool, ours: &[&RecordBatch], theirs: &[&RecordBatch]) -> Result<i64, Difference> {
+    compare_reads(is_compacted, [ours, theirs].map(|log| (log, Outcomes::default())))
+}
+
+fn compare_reads(is_compacted: bool, mut sides: [(&[&RecordBatch], Outcomes); 2]) -> Result<i64, Difference> {
     let mut comparison = Comparison::new(is_compacted);
     for offset in (0..10).map(Offset) {
-        let ends_here = |batch: &&RecordBatch| batch.header.last_offset() == offset;
-        comparison.compare(ours.iter().copied().find(ends_here), theirs.iter().copied().find(ends_here))?;
+        let [ours, theirs] = sides.each_mut().map(|(log, outcomes)| {
+            let found = log.iter().find(|batch| batch.header.last_offset() == offset);
+            found.map(|batch| outcomes.resolve(RecordBatch::clone(batch)))
+        });
+        comparison.compare(ours.as_ref(), theirs.as_ref())?;
     }
     comparison.finish().map(|()| comparison.records)
+}
+
+fn in_transaction(offset: i64, records: &str) -> RecordBatch {
+    let builder = RecordBatchBuilder::new().producer(ProducerId(7), ProducerEpoch(0), 0);
+    build(builder.transactional(), offset, records)
+}
+
+fn marker(offset: i64, committed: bool) -> RecordBatch {
+    let marker = EndTxnMarker {
+        committed,
+        coordinator_epoch: 0,
+    };
+    let mut bytes = Vec::from(marker.to_batch(1, ProducerId(7), ProducerEpoch(0), LeaderEpoch(3)));
+    batch::patch_base_offset(&mut bytes, Offset(offset));
+    RecordBatch::parse(&bytes.into()).unwrap()
+}
+
+/// A read in which all transactions have ended, and those with these first offsets are listed as aborted.
+fn aborting(first_offsets: &[i64]) -> Outcomes {
+    let listed = first_offsets.iter().map(|it| (Offset(*it), ProducerId(7), Outcome::Aborted));
+    Outcomes::new(listed, Offset(10))
 }
 
 #[test]
@@ -151,25 +180,47 @@ fn compaction_on_one_side_is_no_difference_but_a_missed_tombstone_is() {
 
 #[test]
 fn only_an_aborted_record_may_be_compacted_away_without_a_successor() {
-    let data = build(
-        RecordBatchBuilder::new()
-            .producer(ProducerId(7), ProducerEpoch(0), 0)
-            .transactional(),
-        0,
-        "a=1",
-    );
+    let data = &in_transaction(0, "a=1");
     for committed in [false, true] {
-        let mut marker = Vec::from(
-            EndTxnMarker {
-                committed,
-                coordinator_epoch: 0,
-            }
-            .to_batch(1, ProducerId(7), ProducerEpoch(0), LeaderEpoch(3)),
-        );
-        batch::patch_base_offset(&mut marker, Offset(1));
-        let marker = RecordBatch::parse(&marker.into()).unwrap();
-        assert_eq!(compare(true, &[&data, &marker], &[&marker]).is_err(), committed);
+        let marker = &marker(1, committed);
+        assert_eq!(compare(true, &[data, marker], &[marker]).is_err(), committed);
     }
+}
+
+#[test]
+fn an_aborted_record_is_no_successor() {
+    let (old, new) = (&at(0, "a=1"), &in_transaction(1, "a=2"));
+    for committed in [false, true] {
+        let marker = &marker(2, committed);
+        let (ours, theirs) = (&[new, marker][..], &[old, new, marker][..]);
+        let expected = if committed { Ok(1) } else { Err(Difference::OnlySource(Offset(0))) };
+        assert_eq!(compare(true, ours, theirs), expected);
+        let listed = || aborting(if committed { &[] } else { &[1] });
+        assert_eq!(compare_reads(true, [(ours, listed()), (theirs, listed())]), expected);
+    }
+    let abort = &marker(2, false);
+    assert_eq!(compare(true, &[abort], &[old, new, abort]), Err(Difference::OnlySource(Offset(0))));
+}
+
+#[test]
+fn a_tombstone_of_one_side_deletes_no_value_of_the_other() {
+    let (value, tombstone) = (&at(0, "a=1"), &at(1, "a"));
+    assert_eq!(compare(true, &[value], &[tombstone]), Err(Difference::OnlyMirror(Offset(0))));
+    assert_eq!(compare(true, &[value, tombstone], &[tombstone]), Ok(1));
+}
+
+#[test]
+fn equal_batches_differ_if_only_one_side_lists_their_transaction_as_aborted() {
+    let log = &[
+        &in_transaction(0, "a=1"),
+        &marker(1, false),
+        &in_transaction(2, "a=2"),
+        &marker(3, true),
+    ][..];
+    let against_source = |ours| compare_reads(false, [(log, ours), (log, aborting(&[0]))]);
+    assert_eq!([aborting(&[0]), Outcomes::default()].map(against_source), [Ok(2); 2]);
+    assert_eq!(against_source(aborting(&[])), Err(Difference::Outcome(Offset(0))));
+    assert_eq!(against_source(aborting(&[0, 2])), Err(Difference::Outcome(Offset(2))));
 }
 
 #[test]
