@@ -33,8 +33,8 @@ pub use fetch::wait::{LogWatcher, ParkedPartitions};
 pub use fetch::watch::FetchWatch;
 pub use interventions::{Intervention, InterventionKind, Interventions};
 pub use local_replica::{
-    DiskHung, LocalReplica, LocalTier, MarkerError, MirrorLog, PendingVerification, ProduceContext, ProduceError, TransactionEnd,
-    TransactionalCommitter,
+    DiskHung, LocalReplica, LocalTier, MarkerError, MirrorLog, PendingVerification, ProduceContext, ProduceError, Rewind, RewindPlan,
+    TransactionEnd, TransactionalCommitter,
 };
 pub use maintenance::cleaner;
 pub use maintenance::housekeeping;

@@ -67,7 +67,7 @@ use cleaning::CleaningNotes;
 pub(crate) use copying::{CopySource, Finish, ReplacedLog};
 pub(crate) use following::NextFetch;
 pub use locking::DiskHung;
-pub use mirroring::MirrorLog;
+pub use mirroring::{MirrorLog, Rewind, RewindPlan};
 pub(crate) use reading::{PartitionRead, ReadOutcome, Watcher};
 pub(crate) use repair::RepairSource;
 use storage::{LeaderBatch, ReplicaStorage};

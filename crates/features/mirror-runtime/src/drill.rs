@@ -39,8 +39,8 @@ pub(crate) async fn start(link: &Link, request: &MirrorRequest) -> Result<Mirror
     if let Some(name) = topics.iter().find(is_tiered) {
         ensure!(
             request.accepts_loss,
-            "Topic {name} is tiered. If the drill's records are uploaded, undoing it copies the whole topic again. Add --allow-tiered, or \
-             choose other topics."
+            "Topic {name} is tiered. If records of the drill or of a transaction that it aborts are uploaded, undoing it copies the whole \
+             topic again. Add --allow-tiered, or choose other topics."
         );
     }
     let request = MirrorRequest {
@@ -149,15 +149,14 @@ pub(crate) async fn rewind(link: &Link, partition: &Arc<Partition>) -> Result<()
     let partition = Arc::clone(partition);
     system::spawn_blocking(move || {
         let offset = Offset(partition.state.lock().stored.drill_offset);
-        if !partition.can_truncate_to(offset) {
-            partition.fail(&mut partition.state.lock(), &Failure::CannotUndoDrill);
+        let Some(plan) = partition.plan_rewind(offset, &Failure::CannotUndoDrill)? else {
             return Ok(());
-        }
+        };
         tracing::info!(
             "mirror {}: {partition} is truncated to offset {offset} after a drill",
             partition.topic.mirror
         );
-        partition.truncate_to(&node, offset)
+        partition.rewind(&node, plan)
     })
     .await?
 }

@@ -54,10 +54,9 @@ pub(crate) async fn rewind(link: &Link, partition: &Arc<Partition>) -> Result<()
         let stored = partition.state.lock().stored.clone();
         let offset = Offset(stored.rewind_offset);
         let end = partition.position()?.end;
-        if !partition.can_truncate_to(offset) {
-            partition.fail(&mut partition.state.lock(), &Failure::CannotRewind(offset));
+        let Some(plan) = partition.plan_rewind(offset, &Failure::CannotRewind(offset))? else {
             return Ok(());
-        }
+        };
         let path = save(&partition, offset, end, stored.rewind_epoch).context("cannot set records aside")?;
         let note = format!(
             "offsets {offset} to {} are in {} on broker {}",
@@ -70,7 +69,7 @@ pub(crate) async fn rewind(link: &Link, partition: &Arc<Partition>) -> Result<()
             return Ok(());
         }
         tracing::warn!("mirror {}: {partition} is truncated for a failback; {note}", partition.topic.mirror);
-        partition.truncate_to(&node, offset)
+        partition.rewind(&node, plan)
     })
     .await?
 }

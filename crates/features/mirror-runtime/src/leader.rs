@@ -12,13 +12,13 @@ use dohle_mirror::copy::Failure;
 use dohle_protocol::id::{LeaderEpoch, TopicId};
 use dohle_protocol::messages::alter_mirror::{self, AlterMirrorRequest, MirrorPartition, PartitionReport};
 use dohle_protocol::messages::mirror::TopicState;
-use dohle_replication_runtime::LocalReplica;
+use dohle_replication_runtime::{LocalReplica, Rewind};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::link::{Job, Link};
-use crate::partition::{Lease, Partition, Rewind, State, local_error};
+use crate::partition::{Lease, Partition, State, local_error};
 use crate::source::Route;
 use crate::watch::Snapshot;
 use crate::{drill, fetcher, limits, schema_ids};
@@ -256,8 +256,9 @@ impl Leader {
         if state.wanted.aborted_producers != state.stored.aborted_producers {
             return Ok(());
         }
-        // A follower may have copied more than this leader before a failover, or still hold the records of a drill.
-        let may_be_longer = partition.topic.state() == TopicState::FailingOver || state.stored.drill_offset == end.0;
+        // A follower may have copied more than this leader before a failover, or still hold the records that a rewind has removed.
+        let was_rewound = [state.stored.drill_offset, state.stored.rewind_offset].contains(&end.0);
+        let may_be_longer = partition.topic.state() == TopicState::FailingOver || was_rewound;
         let is_replicated = self
             .image
             .partition(&replica.topic, replica.partition)

@@ -8,13 +8,14 @@ use anyhow::Result;
 use dohle_metadata::record::MirrorTopicRecord;
 use dohle_mirror::{Findings, PartitionKey, Selection};
 use dohle_protocol::messages::alter_mirror::{AlterMirrorRequest, MirrorLink};
+use dohle_replication_runtime::Rewind;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::fetcher::Throttle;
-use crate::partition::{Partition, Rewind};
+use crate::partition::Partition;
 use crate::service::Host;
 use crate::source::Source;
 use crate::sync::MetadataSync;

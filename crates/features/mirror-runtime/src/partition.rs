@@ -1,7 +1,6 @@
 //! A mirrored partition while this broker leads it in one epoch.
 
 use std::fmt;
-use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
@@ -12,7 +11,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::alter_mirror::MirrorPartition;
 use dohle_protocol::messages::mirror::{PartitionStatus, TopicState};
-use dohle_replication_runtime::{LocalReplica, MirrorLog, ProduceError, ReplicaNode};
+use dohle_replication_runtime::{LocalReplica, MirrorLog, ProduceError, ReplicaNode, Rewind, RewindPlan};
 use dohle_service::clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -62,13 +61,6 @@ pub(crate) struct State {
     pub(crate) unknown_epoch: Option<LeaderEpoch>,
     /// For `_schemas`: the failover has raised the floor of schema ids.
     pub(crate) has_skipped_schema_ids: bool,
-}
-
-/// Why a mirrored log ends with records that are not the source's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rewind {
-    Drill,
-    Failback,
 }
 
 /// What the link knows about the source, for the status of a topic's partitions.
@@ -219,39 +211,27 @@ impl Partition {
         state.wanted.needs_comparison && self.is_copying(&state) && state.progress.synced_ms().is_some_and(is_recent)
     }
 
-    /// Whether the log has to be truncated before it can go on. Any replica may become the leader with such records.
+    /// Whether the log has to be truncated now, before it can go on.
     pub(crate) fn pending_rewind(&self, state: &State) -> Option<Rewind> {
-        let stored = &state.stored;
-        if stored.drill_offset < 0 && stored.rewind_offset < 0 || state.wanted.failure.is_some() || self.topic.state().is_stopped() {
+        if state.wanted.failure.is_some() || self.topic.state().is_stopped() {
             return None;
         }
-        let log = self.log().ok()?;
-        // The source may reach the epochs of a drill one day, but not at the same offset.
-        let begins_at_drill = || {
-            let before = self.replica.end_offset_for_epoch(self.epoch, LeaderEpoch(stored.drill_epoch - 1));
-            before.is_ok_and(|it| it.end_offset.0 <= stored.drill_offset)
-        };
-        let ends_with = |offset: i64, epochs: Range<i32>| (0..log.end.0).contains(&offset) && epochs.contains(&log.last_epoch.0);
-        if ends_with(stored.drill_offset, stored.drill_epoch..stored.undo_epoch) && begins_at_drill() {
-            Some(Rewind::Drill)
-        } else if ends_with(stored.rewind_offset, 0..stored.rewind_epoch) && self.is_copying(state) {
-            Some(Rewind::Failback)
-        } else {
-            None
-        }
+        let pending = self.replica.pending_rewind(self.epoch, &state.stored);
+        pending.filter(|rewind| *rewind == Rewind::Drill || self.is_copying(state))
     }
 
-    /// Compaction may have dropped earlier records in favour of the ones that would go, and objects in the store never change.
-    pub(crate) fn can_truncate_to(&self, offset: Offset) -> bool {
-        let is_intact = self
-            .replica
-            .inspect(|log| log.log_start_offset() <= offset && log.cleaned_to() <= Some(offset));
-        is_intact == Ok(true) && self.replica.tier_pointer().is_none_or(|pointer| pointer.end_offset <= offset.0)
+    /// Fails the partition with `refusal` if the records from `offset` on cannot be taken back. Blocks.
+    pub(crate) fn plan_rewind(&self, offset: Offset, refusal: &Failure) -> Result<Option<RewindPlan>> {
+        let plan = self.replica.plan_rewind(offset).map_err(local_error)?;
+        if plan.is_none() {
+            self.fail(&mut self.state.lock(), refusal);
+        }
+        Ok(plan)
     }
 
     /// The replica resigns, and leads again in the next epoch. Blocks.
-    pub(crate) fn truncate_to(&self, node: &ReplicaNode, offset: Offset) -> Result<()> {
-        let truncated = self.replica.rewind_mirror(self.epoch, offset).map_err(local_error);
+    pub(crate) fn rewind(&self, node: &ReplicaNode, plan: RewindPlan) -> Result<()> {
+        let truncated = self.replica.rewind_mirror(self.epoch, plan).map_err(local_error);
         node.replicas.correct_checkpoints();
         truncated
     }

@@ -26,9 +26,12 @@ pub enum Failure {
     TombstoneExpired(Offset),
     #[error("the source has a damaged message of format {magic} at offset {offset}, which cannot be converted")]
     OldFormat { magic: i8, offset: Offset },
-    #[error("the records from offset {0} on cannot be set aside, because they were compacted, tiered or deleted")]
+    #[error(
+        "the records from offset {0} on cannot be set aside, because they, or a transaction that they end, were compacted, tiered or \
+         deleted. Save what you need of this topic and delete it here, so that it is copied anew"
+    )]
     CannotRewind(Offset),
-    #[error("the drill cannot be undone in place, because it has added partitions, or records were tiered or deleted during it")]
+    #[error("the drill cannot be undone in place, because it has added partitions, or records were compacted, tiered or deleted during it")]
     CannotUndoDrill,
 }
 

@@ -320,7 +320,7 @@ impl PartitionTask {
     /// Uploads at most one object. Its commit wakes the task for the next.
     async fn upload_due(&mut self, replica: &Arc<LocalReplica>, policy: Option<&Policy>, config: &TopicConfig) -> Result<(), TierError> {
         let led = match (policy.filter(|policy| !policy.copy_disabled), replica.leading_epoch()) {
-            (Some(policy), Ok(epoch)) => tiers(replica).await?.map(|tiers| (policy, epoch, tiers)),
+            (Some(policy), Ok(epoch)) if !self.awaits_rewind(replica, epoch) => tiers(replica).await?.map(|tiers| (policy, epoch, tiers)),
             _ => None,
         };
         let Some((policy, epoch, tiers)) = led else {
@@ -351,6 +351,13 @@ impl PartitionTask {
         self.upload(replica, epoch, &tiers, upload).await?;
         *self.inbox.upload_due_since.lock() = None;
         Ok(())
+    }
+
+    /// Whether a mirror is going to truncate the log. An upload could be committed after that. Those of earlier epochs are fenced.
+    fn awaits_rewind(&self, replica: &LocalReplica, epoch: LeaderEpoch) -> bool {
+        let image = self.tier.node.quorum.image();
+        let stored = image.mirrors().partition(replica.topic_id, replica.partition.0);
+        image.mirrors().owner(&replica.topic).is_some() && stored.failure.is_none() && replica.pending_rewind(epoch, &stored).is_some()
     }
 
     /// Begins or continues a [`FirstUpload`] if the log needs one.

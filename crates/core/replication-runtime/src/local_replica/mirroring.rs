@@ -2,6 +2,7 @@
 //!
 //! Every call names the leader epoch in which it was decided. A pause or a stop begins a new epoch, which fences late fetch responses.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,9 +10,10 @@ use dohle_metadata::controller::log_starts::Retention;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::control_record::{EndTxnMarker, RESET_PRODUCER_ID};
 use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch};
+use dohle_protocol::messages::alter_mirror::MirrorPartition;
 use dohle_replication::{Acks, CheckpointReason, ReplicaLog};
 use dohle_service::clock;
-use dohle_storage::AppendError;
+use dohle_storage::{AppendError, ReadError};
 use tokio::time::Instant;
 
 use super::storage::ReplicaStorage;
@@ -24,6 +26,21 @@ pub struct MirrorLog {
     pub end: Offset,
     /// The leader epoch of the last record; [`LeaderEpoch::NONE`] if the log has never held one.
     pub last_epoch: LeaderEpoch,
+}
+
+/// Why a mirrored log ends with records that are not the source's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rewind {
+    Drill,
+    Failback,
+}
+
+/// A truncation that [`LocalReplica::plan_rewind`] has allowed.
+#[derive(Debug, Clone, Copy)]
+pub struct RewindPlan {
+    offset: Offset,
+    /// The first offset of the oldest transaction that is open at `offset`, or `offset`.
+    stable_end: Offset,
 }
 
 impl LocalReplica {
@@ -170,10 +187,55 @@ impl LocalReplica {
         written
     }
 
-    /// For a failback: resigns, and truncates the log to `offset`. The caller corrects the checkpoints, and asks for a new epoch. Blocks.
-    pub fn rewind_mirror(self: &Arc<LocalReplica>, leader_epoch: LeaderEpoch, offset: Offset) -> Result<(), ProduceError> {
+    /// Whether the leader's log has to be truncated before the mirror can go on. Any replica may become the leader with such records.
+    pub fn pending_rewind(&self, leader_epoch: LeaderEpoch, stored: &MirrorPartition) -> Option<Rewind> {
+        if stored.drill_offset < 0 && stored.rewind_offset < 0 {
+            return None;
+        }
+        let log = self.mirror_log(leader_epoch).ok()?;
+        // The source may reach the epochs of a drill one day, but not at the same offset.
+        let begins_at_drill = || {
+            let before = self.end_offset_for_epoch(leader_epoch, LeaderEpoch(stored.drill_epoch - 1));
+            before.is_ok_and(|it| it.end_offset.0 <= stored.drill_offset)
+        };
+        let ends_with = |offset: i64, epochs: Range<i32>| (0..log.end.0).contains(&offset) && epochs.contains(&log.last_epoch.0);
+        if ends_with(stored.drill_offset, stored.drill_epoch..stored.undo_epoch) && begins_at_drill() {
+            Some(Rewind::Drill)
+        } else {
+            ends_with(stored.rewind_offset, 0..stored.rewind_epoch).then_some(Rewind::Failback)
+        }
+    }
+
+    /// The end of the records that were compacted or uploaded. Neither can be undone, and both have used the outcomes of transactions.
+    fn irrevocable_end(&self, state: &State) -> Offset {
+        let tiered_end = self.tier_pointer().map_or(Offset::ZERO, |pointer| Offset(pointer.end_offset));
+        // An earlier leader has compacted up to the tombstone offset.
+        state.storage.log.compacted_end().max(tiered_end).max(self.tombstone_offset())
+    }
+
+    /// Checks that a truncation to `offset` gives the log that once ended there, in which transactions may have been open. Blocks.
+    pub fn plan_rewind(&self, offset: Offset) -> Result<Option<RewindPlan>, ProduceError> {
+        let state = self.lock()?;
+        let (log, irrevocable_end) = (state.storage.log.read_view(), self.irrevocable_end(&state));
+        drop(state);
+        if offset < log.log_start_offset().max(irrevocable_end) {
+            return Ok(None);
+        }
+        let directory = self.directory();
+        let stable_end = log.last_stable_offset_at(&**directory.disk(), offset, clock::now_ms());
+        let stable_end = stable_end.map_err(|error| ReadError::Io(error).error_code())?;
+        Ok((irrevocable_end <= stable_end).then_some(RewindPlan { offset, stable_end }))
+    }
+
+    /// Resigns, and truncates the log. The caller corrects the checkpoints, and asks for a new epoch. Blocks.
+    pub fn rewind_mirror(self: &Arc<LocalReplica>, leader_epoch: LeaderEpoch, plan: RewindPlan) -> Result<(), ProduceError> {
+        let RewindPlan { offset, stable_end } = plan;
         let mut state = self.lock()?;
         state.check_mirror_leader(leader_epoch)?;
+        // The cleaner may have gone on since the plan. Uploads wait for a pending rewind.
+        if self.irrevocable_end(&state) > stable_end {
+            return Err(ErrorCode::OffsetOutOfRange.into());
+        }
         let State { replica, storage, .. } = &mut *state;
         let effects = replica.resign();
         storage.tail.clear();

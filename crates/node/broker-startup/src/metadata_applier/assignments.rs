@@ -89,24 +89,24 @@ impl<'a> Assignments<'a> {
     pub(crate) fn settings(&self, topic: &str) -> TopicSettings {
         let is_protected = !topic.is_empty() && TopicPolicy::of(self.image).keeps_records(topic);
         let overrides = self.image.topic_config(topic);
-        if self.image.mirrors().owner(topic).is_some() {
-            let mut settings = self.resolve(topic);
-            // Turn off local retention: a mirror deletes records when its source does, and keeps them if the source is lost.
-            // A protected copy waits for both its source and its own retention.
-            let log = Arc::make_mut(&mut settings.log);
-            if !is_protected || !log.delete {
-                (log.retention_ms, log.retention_bytes) = (-1, -1);
-            }
-            (log.mirrored, log.delete) = (true, true);
-            return settings;
-        }
-        if self.image.mirrors().topic(topic).is_some_and(|it| it.is_drill) {
+        let is_mirrored = self.image.mirrors().owner(topic).is_some();
+        let is_drill = self.image.mirrors().topic(topic).is_some_and(|it| it.is_drill);
+        if is_mirrored || is_drill {
             const CENTURY_MS: i64 = 100 * 365 * 24 * 60 * 60 * 1000;
             let mut settings = self.resolve(topic);
-            // Turn off retention and compaction in a test failover: undoing it truncates the log, and needs all mirrored records.
             let log = Arc::make_mut(&mut settings.log);
-            (log.retention_ms, log.retention_bytes) = (-1, -1);
-            (log.min_compaction_lag_ms, log.max_compaction_lag_ms) = (CENTURY_MS, i64::MAX);
+            // Turn off local retention: a mirror deletes records when its source does, and keeps them if the source is lost.
+            // A protected copy waits for both its source and its own retention.
+            if is_drill || !is_protected || !log.delete {
+                (log.retention_ms, log.retention_bytes) = (-1, -1);
+            }
+            if is_mirrored {
+                (log.mirrored, log.delete) = (true, true);
+            }
+            // Undoing a drill truncates the log, and needs all mirrored records. The topic is mirrored while the drill begins and ends.
+            if is_drill {
+                (log.min_compaction_lag_ms, log.max_compaction_lag_ms) = (CENTURY_MS, i64::MAX);
+            }
             return settings;
         }
         if topic == CONSUMER_OFFSETS {
