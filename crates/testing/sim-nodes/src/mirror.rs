@@ -1,22 +1,26 @@
-//! Two clusters: the second mirrors the first under faults on both, and takes over while its nodes crash. Then the first follows the second.
+//! Two clusters: the second mirrors the first under faults on both, has drills, and takes over while its nodes crash. Then the first follows
+//! the second.
+
+mod failback;
+mod operator;
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use dohle_client::Admin;
-use dohle_protocol::messages::alter_mirror::{MirrorSettings, Setting};
-use dohle_protocol::messages::mirror::{self, MirrorRequest, PartitionStatus};
+use anyhow::{Context, ensure};
+use dohle_client::ProducerRecord;
+use dohle_protocol::messages::mirror::{self, MirrorRequest};
 use dohle_sim_core::random::Random;
 use serde::{Deserialize, Serialize};
 
 use crate::checks::{check_contents, check_groups, wait_for_progress};
 use crate::clients::Shared;
-use crate::history::Logs;
+use crate::history::{Logs, key_of};
 use crate::os::{self, STORE};
-use crate::plan::{Action, Client, NodeFault, Operation, Plan, Step};
-use crate::time::{block_on, retry, sleep};
-use crate::topics::EVENTS;
-use crate::{audit, balancing, network, operator, trace};
+use crate::plan::{Action, Client, NodeFault, Plan, Step};
+use crate::time::{block_on, millis, retry, secs, sleep, wait_for};
+use crate::topics::{COPY, EVENTS, TABLE};
+use crate::{Cluster, audit, network, trace};
+use operator::{Operator, creation, request};
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -26,9 +30,9 @@ pub(crate) struct MirrorPlan {
     pub(crate) fails_over: bool,
 }
 
-/// A plan of one cluster, without the operations at which a mirror has to stop, and with faults of a second one.
+/// A plan of one cluster, with faults of a second one.
 pub(crate) fn draw(seed: u64, fault_seconds: u32) -> Plan {
-    use NodeFault::{Crash, FullDisk, Pause, PowerCut, Shutdown};
+    use NodeFault::{Crash, FailDisk, FullDisk, Pause, PowerCut, ReplaceDisk, Shutdown};
     let (mut plan, random) = (Plan::draw(seed, fault_seconds), &mut Random::new(!seed));
     let nodes = *random.pick(&[1, 3, 3]);
     plan.mirror = Some(MirrorPlan {
@@ -38,12 +42,14 @@ pub(crate) fn draw(seed: u64, fault_seconds: u32) -> Plan {
     plan.restore_after_ms = None;
     plan.clients
         .retain(|client| !matches!(client, Client::ShareMember | Client::TableWriter));
-    let deletions = [Operation::RecreateTopic, Operation::DeleteRecords, Operation::DisableTiering].map(Action::Operate);
-    plan.steps
-        .retain(|step| !deletions.contains(&step.action) && !matches!(step.action, Action::CorruptBatch(_) | Action::SkipDays(_)));
+    plan.steps.retain(|step| !matches!(step.action, Action::CorruptBatch(_)));
+    let mut may_lose_disk = nodes > 1;
     for _ in 0..fault_seconds / 8 {
         let id = STORE + 1 + random.below(nodes);
-        let fault = Action::Node(id, *random.pick(&[Crash, FullDisk, Pause, PowerCut, Shutdown]));
+        let fault = match *random.pick(&[Crash, FailDisk(20), FullDisk, Pause, PowerCut, ReplaceDisk, Shutdown]) {
+            ReplaceDisk if !std::mem::take(&mut may_lose_disk) => Action::Node(id, Crash),
+            fault => Action::Node(id, fault),
+        };
         plan.steps.push(Step {
             at_ms: random.below(fault_seconds as usize * 1000) as u64,
             for_ms: *random.pick(&[300, 3_000, 15_000]),
@@ -60,139 +66,93 @@ pub(crate) fn draw(seed: u64, fault_seconds: u32) -> Plan {
     plan
 }
 
-fn request(operation: i8) -> MirrorRequest {
-    MirrorRequest {
-        operation,
-        name: "simulated".to_owned(),
-        ..Default::default()
-    }
-}
-
-fn creation(source: String, replication_factor: usize) -> MirrorRequest {
-    MirrorRequest {
-        settings: MirrorSettings {
-            source,
-            replication_factor: replication_factor as i16,
-            ..Default::default()
-        },
-        ..request(mirror::CREATE)
-    }
-}
-
-/// Runs an operation, and fails the run if a partition has failed or differs.
-async fn call(admin: &Admin, request: &MirrorRequest) -> Result<Vec<PartitionStatus>> {
-    let mut partitions = Vec::new();
-    for topic in admin.mirror(request).await?.pop().context("no mirror")?.topics {
-        if let Some(it) = topic
-            .partitions
-            .iter()
-            .find(|it| it.stored.failure.is_some() || it.difference.is_some())
-        {
-            trace::fail(format!("wrong mirror: {} is {it:?}", topic.name));
-        }
-        partitions.extend(topic.partitions);
-    }
-    Ok(partitions)
-}
-
-fn verify(admin: &Admin) {
-    let is_equal = async || {
-        for it in call(admin, &request(mirror::VERIFY)).await? {
-            ensure!(it.verified_records >= 0 && (it.lag == 0 || it.stored.is_sealed), "{it:?}");
-        }
-        Ok(())
-    };
-    retry("equal logs", is_equal);
-}
-
-/// Also sends all later clients to that cluster.
-fn connect(shared: &Shared, to_mirror: bool) -> Admin {
-    shared.uses_mirror.set(to_mirror);
-    shared.active().admin()
-}
-
-/// The logs of [`EVENTS`], once no transaction is open in any topic.
-fn events(shared: &Shared, of_mirror: bool) -> Logs {
-    let admin = connect(shared, of_mirror);
-    let mut logs = retry("the logs", async || audit::logs(&admin, shared).await);
-    logs.retain(|partition, _| *partition.topic == *EVENTS);
-    logs
-}
-
 pub(crate) fn create(shared: &Shared) {
     let second = shared.mirror().admin();
-    let mut create = creation(shared.cluster.bootstrap_servers(), shared.mirror().replication_factor());
-    if shared.mirror().is_tiered() {
-        create.settings.topic_config = vec![
-            Setting::new("remote.storage.enable", "true"),
-            Setting::new("local.retention.ms", "5000"),
-        ];
-    }
-    retry("the mirror", async || call(&second, &create).await);
+    let create = creation(&shared.cluster, shared.mirror());
+    retry("the mirror", async || Ok(second.mirror(&create).await?));
 }
 
-/// Moves the clients to the mirror, and makes the first cluster follow it.
-pub(crate) fn switch_and_fail_back(shared: &Shared, fails_over: bool) {
-    let first = shared.cluster.admin();
-    let second = shared.mirror().admin();
+/// Moves the clients to the mirror, and makes the first cluster follow it. Faults may have taken records of the `fragile_topics`.
+pub(crate) fn switch_and_fail_back(shared: &Shared, fragile_topics: &[String], fails_over: bool) {
+    retry("the cluster to recover", async || crate::operator::set_up(shared).await);
+    let standby = Operator::new(shared, shared.mirror(), fragile_topics);
+    standby.wait_for_copies_of(&shared.cluster);
+    for _ in 0..os::below(3) {
+        drill(shared, &standby);
+        standby.wait_for_copies_of(&shared.cluster);
+    }
     if fails_over {
-        fail_over(shared, &second);
+        fail_over(shared, &standby);
     } else {
-        promote(shared, &second);
+        promote(shared, &standby);
     }
-    // Records in the store cannot be set aside, and the source may have got a partition that was never mirrored.
-    let (old, new) = (events(shared, false), events(shared, true));
-    if fails_over && (shared.cluster.is_tiered() || old.len() > new.len()) {
-        return;
-    }
-    let mut back = creation(shared.mirror().bootstrap_servers(), 1);
-    (back.is_failback, back.settings.topics) = (true, vec![EVENTS.to_owned()]);
-    retry("the failback", async || call(&first, &back).await);
-    verify(&first);
-    balancing::settle(&first, &shared.cluster);
-    move_leaders(&first);
-    if events(shared, false) != events(shared, true) {
-        trace::fail("the logs differ after a failback".to_owned());
-    }
-    trace::count("mirror: failed back");
+    failback::run(shared, fragile_topics, fails_over);
 }
 
-/// Other replicas must have the same records.
-fn move_leaders(admin: &Admin) {
-    retry("a reassignment", async || operator::prefer_followers(admin).await);
-    retry("new leaders", async || operator::elect_preferred(admin).await);
-    verify(admin);
+/// The logs of all topics, once no transaction is open. Also sends all later clients to that cluster.
+fn logs(shared: &Shared, of_mirror: bool) -> Logs {
+    shared.uses_mirror.set(of_mirror);
+    let admin = shared.active().admin();
+    retry("the logs", async || audit::logs(&admin, shared).await)
 }
 
-/// Crashes nodes of the mirror at random points of the operation, and repeats it until it has succeeded.
-fn switch(shared: &Shared, admin: &Admin, operation: i8) {
-    let latency_ms = os::with(|os| os.machines.latency.as_millis() as usize);
-    let nodes = Vec::from_iter(shared.mirror().nodes());
+fn random_node(cluster: &Cluster) -> usize {
+    cluster.nodes().start() + os::below(cluster.nodes().count())
+}
+
+fn sleep_up_to(limit: Duration) {
+    sleep(millis(os::below(limit.as_millis() as usize) as u64));
+}
+
+/// Overwrites all keys of the copy while the source is in use. A client that ever reads such a value fails the run.
+fn drill(shared: &Shared, standby: &Operator<'_>) {
+    let start = MirrorRequest {
+        accepts_loss: true,
+        ..request(mirror::START_DRILL)
+    };
+    standby.run_despite_crashes(&start);
     for _ in 0..os::below(4) {
-        let after = Duration::from_millis(os::below(100 + 30 * latency_ms) as u64);
-        let _ = block_on(tokio::time::timeout(after, call(admin, &request(operation))));
-        shared
-            .mirror()
-            .inject(nodes[os::below(nodes.len())], NodeFault::Crash, Duration::from_secs(1));
-        sleep(Duration::from_millis(os::below(5_000) as u64));
+        for topic in [EVENTS, TABLE] {
+            let record = |id| ProducerRecord::new(topic, Some(key_of(id).to_string().into()), Some("drill".into()));
+            let copy = shared.mirror().partition(topic, 0);
+            wait_for("writes in the drill", || {
+                copy.send(&shared.mirror().producer(&[]), (0..20).map(record).collect())
+            });
+        }
+        sleep_up_to(secs(12));
     }
-    retry("the switch", async || call(admin, &request(operation)).await);
-    shared.uses_mirror.set(true);
+    // This node may return with the drill's records after the undo.
+    let absence = millis(os::below(20_000) as u64);
+    if shared.mirror().nodes().count() > 1 && os::below(2) == 0 {
+        shared.mirror().inject(random_node(shared.mirror()), NodeFault::Crash, absence);
+    }
+    standby.run_despite_crashes(&request(mirror::UNDO_DRILL));
+    trace::count("mirror: drill undone");
 }
 
 /// The clients go on as if nothing had happened: no record is lost, skipped or copied twice.
-fn promote(shared: &Shared, admin: &Admin) {
+fn promote(shared: &Shared, standby: &Operator<'_>) {
+    let admin = &standby.admin;
+    wait_for_progress(shared);
+    let early = MirrorRequest {
+        quiet_ms: 15_000,
+        ..request(mirror::PROMOTE)
+    };
+    if block_on(admin.mirror(&early)).is_ok() {
+        trace::fail("wrong mirror: it is promoted while clients write to its source".to_owned());
+    }
     shared.kill_clients(|_| true);
     // Delayed requests arrive, and abandoned transactions time out.
-    sleep(Duration::from_secs(25));
-    events(shared, false);
-    verify(admin);
-    switch(shared, admin, mirror::PROMOTE);
-    check_contents(shared, admin);
+    sleep(secs(25));
+    logs(shared, false);
+    standby.verify(&shared.cluster);
+    standby.run_despite_crashes(&request(mirror::PROMOTE));
+    shared.uses_mirror.set(true);
+    standby.with_each_leader(|| drop(check_contents(shared, admin)));
     shared.start_clients();
     wait_for_progress(shared);
     shared.kill_clients(|client| matches!(client, Client::Producer | Client::Transactor | Client::OffsetCommitter));
-    sleep(Duration::from_secs(1));
+    sleep(secs(1));
     let logs = check_contents(shared, admin);
     check_groups(shared, admin, &logs);
     shared.kill_clients(|_| true);
@@ -204,25 +164,45 @@ fn promote(shared: &Shared, admin: &Admin) {
 }
 
 /// The mirror has a prefix of each log, no transaction stays open, and no uncommitted record becomes visible.
-fn fail_over(shared: &Shared, admin: &Admin) {
+fn fail_over(shared: &Shared, standby: &Operator<'_>) {
+    let first = shared.cluster.admin();
     for id in shared.mirror().nodes() {
-        network::slow_down_for(id, Duration::from_secs(1), Duration::from_secs(3));
+        network::slow_down_for(id, secs(1), secs(3));
     }
-    sleep(Duration::from_secs(2));
-    shared.kill_clients(|_| true);
-    for id in shared.cluster.nodes() {
-        shared.cluster.inject(id, NodeFault::Crash, Duration::from_secs(30));
-    }
-    switch(shared, admin, mirror::FAILOVER);
-    for (partition, log) in events(shared, true) {
-        shared.check(|history| {
-            log.records
-                .iter()
-                .try_for_each(|(offset, id)| history.read(&partition, *offset, *id))
+    sleep(secs(2));
+    if os::below(8) == 0 {
+        retry("a partition that is never mirrored", async || {
+            let topics = first.list_topics().await?;
+            let events = topics.iter().find(|topic| *topic.name == *EVENTS).context("no such topic")?;
+            ensure!(
+                first
+                    .create_partitions(EVENTS, events.partitions.len() as i32 + 1, None)
+                    .await
+                    .is_ok()
+            );
+            Ok(())
         });
     }
-    verify(admin);
-    move_leaders(admin);
+    shared.kill_clients(|_| true);
+    shared.cluster.nodes().for_each(|id| shared.cluster.crash(id));
+    standby.run_despite_crashes(&request(mirror::FAILOVER));
+    // The sooner the failback follows the return, the less the first cluster has compacted and uploaded.
+    let returns_early = os::below(2) == 0;
+    if returns_early {
+        shared.cluster.restart_all();
+    }
+    standby.with_each_leader(|| {
+        for (partition, log) in logs(shared, true).iter().filter(|(partition, _)| *partition.topic != *COPY) {
+            shared.check(|history| {
+                log.records
+                    .iter()
+                    .try_for_each(|(offset, id)| history.read(partition, *offset, *id))
+            });
+        }
+        if returns_early {
+            standby.verify_stopped();
+        }
+    });
     shared.start_clients();
     wait_for_progress(shared);
     shared.kill_clients(|_| true);

@@ -30,6 +30,7 @@ pub(crate) const LOGGED: &[(&str, &str)] = &[
     ("recovery: finished a cleaner's swap", "finishing the swap"),
     ("recovery: replayed a journal", "replayed the journal"),
     ("recovery: restored records from a journal", "restored records from it"),
+    ("replica: compacted beyond a truncation", "in favour of later ones"),
     ("replica: found that it lost records", "this replica has lost records"),
     ("replica: reopened an offline log", "opened the log of an offline partition"),
     ("replica: resigned for a longer log", "has returned with a longer log"),

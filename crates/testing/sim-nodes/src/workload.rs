@@ -212,13 +212,13 @@ impl Workload {
     /// Promotes the mirror while its nodes crash, checks the history there, and fails back.
     pub fn check_promotion(mut self) {
         self.recover();
-        mirror::switch_and_fail_back(&self.shared, false);
+        mirror::switch_and_fail_back(&self.shared, &self.fragile_topics, false);
     }
 
-    /// Crashes the first cluster under load, fails over to the mirror, checks that it has a prefix of each log, and fails back if possible.
+    /// Crashes the first cluster under load, fails over to the mirror, checks that it has a prefix of each log, and fails back.
     pub fn check_failover(mut self) {
         self.recover();
-        mirror::switch_and_fail_back(&self.shared, true);
+        mirror::switch_and_fail_back(&self.shared, &self.fragile_topics, true);
     }
 
     /// Waits for the effects of the faults. Only seeded runs have an operator; a script runs the commands that it expects itself.

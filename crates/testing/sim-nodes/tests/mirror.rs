@@ -4,7 +4,9 @@ mod completeness;
 mod drills;
 mod last_sync;
 mod obstacles;
+mod other_features;
 mod protection;
+mod rewinds;
 
 use anyhow::ensure;
 use dohle_client::consumer::OffsetAndMetadata;

@@ -1,7 +1,7 @@
 //! Draws the settings of each topic, once the faults are known.
 //!
 //! Groups and transactions promise nothing on a topic that loses records, so their topics get settings that survive the faults, as the
-//! manual advises. So does the source of a mirror. All other topics get any settings, and `losses` computes what they may lose.
+//! manual advises. All other topics get any settings, and `losses` computes what they may lose.
 //! An unmounted volume excuses no loss.
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use super::{Action, Client, NodeFault, Plan, Step};
 use crate::MachineId;
 use crate::damage::Files;
 use crate::durability::{Durability, Struck};
-use crate::topics::{ACCOUNTS, ALL, COPY, EVENTS, JOBS, TABLE, TRACES};
+use crate::topics::{ACCOUNTS, ALL, COPY, EVENTS, JOBS, TABLE};
 
 /// `min.insync.replicas` of the coordinators' topics. They follow the other topics only in their flush policy.
 const INTERNAL_MIN_ISR: usize = 2;
@@ -26,11 +26,7 @@ impl Plan {
         let random = &mut Random::new(self.seed.rotate_left(32));
         let struck = self.struck();
         self.topics.clear();
-        // A mirror stops if retention or the expiry of tombstones overtakes it.
-        for name in ALL
-            .into_iter()
-            .filter(|name| ![TRACES, ACCOUNTS].contains(name) || self.mirror.is_none())
-        {
+        for name in ALL {
             let topic = loop {
                 let replicas = self.brokers.min(*random.pick(&[1, 2, 2, 3, 3]));
                 let topic = Durability {
@@ -93,13 +89,12 @@ impl Plan {
 
     fn must_keep(&self, topic: &str) -> bool {
         let has_coordinator = |client: &Client| !matches!(client, Client::Producer | Client::Replayer | Client::Monitor);
-        self.mirror.is_some()
-            || match topic {
-                EVENTS => self.clients.iter().any(has_coordinator),
-                TABLE => self.clients.contains(&Client::Transactor),
-                JOBS | COPY | ACCOUNTS => true,
-                _ => false,
-            }
+        match topic {
+            EVENTS => self.clients.iter().any(has_coordinator),
+            TABLE => self.clients.contains(&Client::Transactor),
+            JOBS | COPY | ACCOUNTS => true,
+            _ => false,
+        }
     }
 
     /// The topics whose settings do not rule out a loss in this plan.
