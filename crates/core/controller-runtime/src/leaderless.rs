@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dohle_metadata::controller::compared_replicas;
+use dohle_metadata::controller::awaited_replicas;
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::id::BrokerId;
@@ -63,7 +63,7 @@ fn leaderless(image: &ClusterImage) -> BTreeMap<Vec<BrokerId>, Waiting> {
 fn awaited(image: &ClusterImage, partition: &PartitionImage) -> Vec<BrokerId> {
     let is_offline = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.is_active());
     let mut awaited: Vec<BrokerId> = if partition.needs_log_comparison() {
-        compared_replicas(image, partition).into_iter().filter(is_offline).collect()
+        awaited_replicas(image, partition).into_iter().filter(is_offline).collect()
     } else {
         partition.isr.iter().chain(&partition.elr).copied().filter(is_offline).collect()
     };

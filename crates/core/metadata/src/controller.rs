@@ -30,6 +30,7 @@ mod protected_retention;
 mod quotas;
 mod random;
 pub mod reassignments;
+mod redundant_brokers;
 mod refusal;
 mod replica_limit;
 pub mod replica_reports;
@@ -79,7 +80,7 @@ use random::Random;
 pub use refusal::Refusal;
 pub use scram::ScramChanges;
 pub use state::ControllerState;
-pub use unclean_recovery::compared_replicas;
+pub use unclean_recovery::awaited_replicas;
 
 /// The feature whose level says which metadata records the cluster may hold.
 pub const METADATA_FEATURE: &str = "dohle.metadata";

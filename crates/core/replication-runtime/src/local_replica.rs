@@ -22,6 +22,7 @@ mod repair;
 mod set_aside;
 mod share_reads;
 mod storage;
+mod syncing;
 mod tiering;
 mod tombstones;
 mod transactions;
@@ -340,14 +341,6 @@ impl LocalReplica {
             self.services.replica_reports.add_syncing(self);
         }
         true
-    }
-
-    pub(crate) fn sync_for_reassignment(self: &Arc<LocalReplica>) -> ReassignmentSync {
-        let sync = self.lock().map_or(ReassignmentSync::NotAwaited, |state| state.reassignment_sync());
-        if sync == ReassignmentSync::Due {
-            self.carry_out(vec![Effect::Sync]);
-        }
-        sync
     }
 
     pub fn configure(self: &Arc<LocalReplica>, settings: &TopicSettings) {
@@ -732,9 +725,8 @@ impl Syncable for LogLocation {
             let before = state.storage.log.recovery_point();
             let synced = state.storage.log.on_synced(target);
             let effects = state.replica.on_synced(&mut state.storage);
-            if was_due && state.reassignment_sync() != ReassignmentSync::Due {
-                local.services.replica_reports.on_synced();
-            }
+            let ends_wait = was_due && state.reassignment_sync() != ReassignmentSync::Due;
+            local.services.replica_reports.on_synced(ends_wait);
             (effects, synced - before, !state.role().has_fetched(), state.replaced.take())
         };
         local.services.metrics.synced(records);

@@ -3,6 +3,9 @@
 /// The maximum number of uncommitted appends that a leader tracks separately. Later ones are merged into the last.
 pub const UNREAD_APPENDS_MAX: usize = 1024;
 
+/// How many leader epochs before its last one a replica reports for unclean recovery.
+pub const EARLIER_EPOCHS_REPORTED_MAX: usize = 16;
+
 /// A fetch session that was not used for this long may be evicted for any other.
 pub const FETCH_SESSION_EVICTABLE_AFTER_MS: i64 = 120_000;
 

@@ -1,8 +1,10 @@
 //! The log as a [`Replica`](crate::Replica) sees it. The broker implements it with files, the simulator in memory.
 
 use dohle_protocol::id::{LeaderEpoch, Offset};
+use dohle_protocol::messages::broker_heartbeat::EarlierEpoch;
 
 use crate::assignment::{EpochEnd, LogEnd};
+use crate::limits::EARLIER_EPOCHS_REPORTED_MAX;
 
 /// The log of one local replica. Records are opaque: the replica only passes them on, and decides by offsets and epochs.
 pub trait ReplicaLog {
@@ -26,6 +28,21 @@ pub trait ReplicaLog {
 
     /// The largest epoch in the log that is not above `epoch`, and its end offset.
     fn epoch_end(&self, epoch: LeaderEpoch) -> Option<EpochEnd>;
+
+    /// Where the epochs before that of the last record end, latest first. They show whether this log continues a shorter one.
+    fn earlier_epochs(&self) -> Vec<EarlierEpoch> {
+        let before = |epoch: LeaderEpoch| {
+            self.epoch_end(LeaderEpoch(epoch.0 - 1))
+                .filter(|it| it.end_offset > self.log_start())
+        };
+        let ends = std::iter::successors(before(self.last_record_epoch()), |later| before(later.epoch));
+        let to_report = |end: EpochEnd| EarlierEpoch {
+            epoch: end.epoch.0,
+            end_offset: end.end_offset.0,
+            ..EarlierEpoch::default()
+        };
+        ends.take(EARLIER_EPOCHS_REPORTED_MAX).map(to_report).collect()
+    }
 
     /// Like [`ReplicaLog::epoch_end`], but treats `leader_epoch` as part of the log even before it has a record.
     fn epoch_end_as_leader(&self, leader_epoch: LeaderEpoch, epoch: LeaderEpoch) -> Option<EpochEnd>;

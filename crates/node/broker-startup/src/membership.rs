@@ -489,7 +489,7 @@ impl Task {
             None => request.with_late_replica_reports(),
         };
         let mut request = request
-            .and_then(|request| request.with_synced_replicas(reports.synced))
+            .and_then(|request| request.with_synced_for(&reports.synced_for).with_synced_replicas(reports.synced))
             .map_err(|error| Refusal::new(ErrorCode::UnknownServerError, error.to_string()))?;
         let tag = match node.config.roles.controller {
             true => dohle_protocol::private_tags::COMBINED_STATIC_CONFIGS,

@@ -250,7 +250,11 @@ impl Broker {
                 it.in_controlled_shutdown && !it.fenced
             }
         };
+        // No promise may depend on these syncs, so they are confirmed without being made.
+        let fenced = process.metadata.image.brokers().iter().filter(|it| it.awaits_syncs());
+        let synced_for = Vec::from_iter(fenced.map(|it| it.id));
         let has_news = !reports.is_empty() || !synced.is_empty() || latest.image.brokers().iter().any(|it| is_awaited(it));
+        let has_news = has_news || (!synced_for.is_empty() && latest.image.features().leaders_release_elr());
         let content = Some((
             if has_news { latest.offset + process.metadata.offset } else { 0 },
             reports.clone(),
@@ -266,6 +270,7 @@ impl Broker {
             want_shut_down: process.is_stopping,
             ..Default::default()
         };
+        let request = request.with_synced_for(&synced_for);
         let request = request.with_replica_reports(reports).and_then(|it| it.with_synced_replicas(synced));
         let mut request = request.expect("the reports can be encoded");
         StaticConfigs::attach_as(
@@ -286,6 +291,7 @@ impl Broker {
             is_durable: log.has_durable_mark() && process.integrity.is_whole(),
             directory_id: Uuid::from_u128(self.volume.directory_id),
             directory_epoch: self.volume.broker_epoch,
+            earlier_epochs: log.earlier_epochs(),
             ..process.integrity.report(self.extent())
         })
     }

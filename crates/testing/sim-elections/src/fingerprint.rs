@@ -86,7 +86,7 @@ impl Fingerprint {
         self.partition_epochs.push(it.partition_epoch.into());
         for broker in image.brokers().iter() {
             let was_outranked = it.last_in_sync_of(broker.id).is_some_and(|known| known.was_outranked);
-            self.add((broker.fenced, broker.in_controlled_shutdown, was_outranked));
+            self.add((broker.fenced, broker.is_redundant, broker.in_controlled_shutdown, was_outranked));
             let last_in_sync = it.last_in_sync_of(broker.id).map_or(-1, |known| known.broker_epoch);
             self.broker_epochs[broker.id.0 as usize].extend([broker.epoch, broker.unfenced_epoch, last_in_sync]);
             for epoch in [broker.unfenced_epoch, last_in_sync] {

@@ -45,6 +45,24 @@ fn two_nodes_restart_without_the_third_that_was_dead_before() {
 }
 
 #[test]
+fn after_a_power_failure_of_all_the_last_broker_to_return_may_have_the_only_copy() {
+    for last in 1..=3 {
+        simulate(move || {
+            let cluster = three_nodes();
+            let partition = cluster.topic("t").on(&[1, 2, 3]).set("flush.policy", "os").create();
+            partition.write(0..50);
+            cluster.disk(last).sync_file_system(Path::new(DATA_DIR)).unwrap();
+            cluster.nodes().for_each(|id| cluster.cut_power(id));
+            cluster.nodes().filter(|id| *id != last).for_each(|id| cluster.boot(id));
+            sleep(secs(60));
+            assert_eq!(partition.metadata().leader, -1);
+            cluster.restart(last);
+            assert_goes_on_after(&partition, 50);
+        });
+    }
+}
+
+#[test]
 fn the_only_running_replica_of_two_restarts_alone() {
     simulate(|| {
         let cluster = Cluster::builder(3).controllers(1).brokers(2).start();
@@ -55,6 +73,24 @@ fn the_only_running_replica_of_two_restarts_alone() {
         cluster.crash(2);
         cluster.restart(2);
         assert_goes_on_after(&partition, 100);
+    });
+}
+
+#[test]
+fn brokers_sync_the_logs_that_they_share_with_a_fenced_one() {
+    simulate(|| {
+        let cluster = three_nodes();
+        let partition = cluster.topic("t").on(&[1, 2, 3]).set("flush.policy", "os").create();
+        partition.write(0..50);
+        cluster.crash(3);
+        partition.wait_for_isr(&[1, 2]);
+        sleep(secs(1));
+        for id in [1, 2] {
+            cluster.cut_power(id);
+        }
+        cluster.boot(1);
+        cluster.restart(2);
+        assert_goes_on_after(&partition, 50);
     });
 }
 

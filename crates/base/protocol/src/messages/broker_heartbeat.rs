@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
+use crate::id::BrokerId;
 use crate::wire::{DecodeError, Decoder, EncodeError, Encoder, TaggedFields};
 use crate::{ApiKey, Message, Request, private_tags};
 
@@ -77,6 +78,17 @@ pub struct ReplicaReport {
     /// The broker epoch in which the log's directory was last known to be up to date, or -1. Since 0.8.0.
     #[field(tag = 7, default = -1)]
     pub directory_epoch: i64,
+    /// In unclean recovery, from a replica that was not in sync: the epochs before `last_epoch`, latest first. Since 0.8.0.
+    #[field(tag = 8)]
+    pub earlier_epochs: Vec<EarlierEpoch>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct EarlierEpoch {
+    pub epoch: i32,
+    pub end_offset: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -219,6 +231,22 @@ impl BrokerHeartbeatRequest {
             .find(|(tag, _)| *tag == private_tags::SYNCED_REPLICAS);
         let synced = field.map(|(_, content)| SyncedReplicas::decode(&mut Decoder::new(content.clone()), 0));
         Ok(synced.transpose()?.map(|synced| synced.replicas))
+    }
+
+    /// Confirms that the sender has synced the logs that it shares with these brokers, after it saw them fenced.
+    pub fn with_synced_for(mut self, brokers: &[BrokerId]) -> BrokerHeartbeatRequest {
+        if !brokers.is_empty() {
+            let content = Vec::from_iter(brokers.iter().flat_map(|id| id.0.to_be_bytes()));
+            self.unknown_tagged_fields.push(private_tags::SYNCED_FOR_BROKERS, content.into());
+        }
+        self
+    }
+
+    pub fn synced_for(&self) -> Vec<BrokerId> {
+        let fields = self.unknown_tagged_fields.iter();
+        let contents = fields.filter(|(tag, _)| *tag == private_tags::SYNCED_FOR_BROKERS);
+        let ids = contents.flat_map(|(_, content)| content.as_chunks().0);
+        ids.map(|id| BrokerId(i32::from_be_bytes(*id))).collect()
     }
 }
 

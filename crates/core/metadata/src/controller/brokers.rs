@@ -225,6 +225,7 @@ impl Controller {
         if let Some(reports) = &reports {
             self.on_replica_reports(draft, state, &broker, reports);
         }
+        state.sync_confirmations.on_heartbeat(draft, &broker, request.synced_for());
         let caught_up = state.is_caught_up(id, request.current_metadata_offset);
         let is_shutting_down = broker.in_controlled_shutdown && !broker.fenced;
         let wants_shut_down = request.want_shut_down || is_shutting_down;
@@ -336,7 +337,7 @@ fn endpoint(listener: dohle_protocol::messages::broker_registration::Listener) -
     }
 }
 
-fn change_of(broker: &BrokerImage, change: impl FnOnce(&mut BrokerChangeRecord)) -> BrokerChangeRecord {
+pub(super) fn change_of(broker: &BrokerImage, change: impl FnOnce(&mut BrokerChangeRecord)) -> BrokerChangeRecord {
     let mut record = BrokerChangeRecord {
         broker_id: broker.id.0,
         broker_epoch: broker.epoch,

@@ -8,6 +8,7 @@ use super::balancer::AvoidedBrokers;
 use super::broker_files::BrokerFiles;
 use super::observations::Observations;
 use super::pending_removals::PendingRemovals;
+use super::redundant_brokers::SyncConfirmations;
 use super::unclean_recovery::UncleanRecovery;
 
 /// The active controller's in-memory state. It starts empty in each term, so every broker gets a full session. Sessions are measured by an
@@ -28,6 +29,7 @@ pub struct ControllerState {
     pub(super) unclean_recovery: UncleanRecovery,
     pub(super) observations: Observations,
     pub(super) pending_removals: PendingRemovals,
+    pub(super) sync_confirmations: SyncConfirmations,
     /// The brokers that should get no new partitions, as last determined by the balancer.
     pub(super) avoided: AvoidedBrokers,
     /// The static `min.insync.replicas` that each broker has reported.

@@ -161,12 +161,19 @@ fn recovering_partition(image: &ClusterImage, (topic, index): PartitionKey) -> O
 
 /// The replicas whose logs unclean recovery compares: the last known ELR, without unregistered brokers, which are considered lost.
 /// If all those are lost, the other replicas take their place.
-pub fn compared_replicas(image: &ClusterImage, partition: &PartitionImage) -> Vec<BrokerId> {
+fn compared_replicas(image: &ClusterImage, partition: &PartitionImage) -> Vec<BrokerId> {
     // A lone leader of 0.7.0 has not released the second copy, so any replica may hold it.
     let may_lack_copy = partition.has_no_second_copy() && !image.features().leaders_release_elr();
     let compares_all = may_lack_copy || has_lost_last_known(image, partition) || mutant_is(Mutant::WaitsForEveryReplica);
     let is_compared = |id: &BrokerId| image.broker(*id).is_some() && (compares_all || partition.last_known_elr.contains(id));
     partition.replicas.iter().copied().filter(is_compared).collect()
+}
+
+/// The replicas that unclean recovery waits for: those that it compares, and any other that may have the last copy of a record.
+pub fn awaited_replicas(image: &ClusterImage, partition: &PartitionImage) -> Vec<BrokerId> {
+    let compared = compared_replicas(image, partition);
+    let is_awaited = |id: &BrokerId| compared.contains(id) || image.broker(*id).is_some_and(|broker| !broker.is_redundant);
+    partition.replicas.iter().copied().filter(is_awaited).collect()
 }
 
 fn has_lost_last_known(image: &ClusterImage, partition: &PartitionImage) -> bool {
@@ -183,11 +190,13 @@ fn replicas(image: &ClusterImage, partition: &PartitionImage, ids: &[BrokerId], 
         Replica {
             id,
             is_active: broker.is_active(),
+            is_redundant: broker.is_redundant,
             is_last_in_sync,
             was_in_sync: is_last_in_sync || partition.last_in_sync_of(id).is_some() || has_lost_last_known(image, partition),
             is_move_target: partition.adding_replicas.contains(&id),
             is_sole: partition.replicas.len() == 1,
             log: report.map(Log::of),
+            earlier_epochs: report.map_or(Vec::new(), |report| report.earlier_epochs.clone()),
             is_outdated: report.is_some_and(|report| partition.is_outdated_in(broker, report.directory_id, report.directory_epoch)),
         }
     });

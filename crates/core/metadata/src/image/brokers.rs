@@ -51,6 +51,8 @@ pub struct BrokerImage {
     pub rack: Option<String>,
     /// Whether the broker is fenced: it is registered, but not ready or without a session, and must not lead.
     pub fenced: bool,
+    /// Whether the other replicas have synced all that this fenced broker can have fetched, so that unclean recovery need not wait for it.
+    pub is_redundant: bool,
     pub in_controlled_shutdown: bool,
     pub runs_schema_registry: bool,
     pub directories: DirectoryHistory,
@@ -60,6 +62,11 @@ impl BrokerImage {
     /// Whether the broker may lead and be in sync.
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
+    }
+
+    /// Whether the broker is fenced, and may have fetched records that no other replica has synced.
+    pub fn awaits_syncs(&self) -> bool {
+        self.fenced && !self.is_redundant
     }
 
     pub fn endpoint(&self, listener: &str) -> Option<&BrokerEndpoint> {
@@ -144,6 +151,7 @@ impl BrokersImage {
             endpoints: record.endpoints.clone(),
             rack: record.rack.clone(),
             fenced: record.fenced,
+            is_redundant: record.fenced && self.get(id).map_or(record.is_redundant, |previous| previous.is_redundant),
             in_controlled_shutdown: record.in_controlled_shutdown,
             runs_schema_registry: record.runs_schema_registry,
             directories: DirectoryHistory(record.directories.clone()),
@@ -170,6 +178,7 @@ impl BrokersImage {
         if !broker.fenced {
             broker.unfenced_epoch = broker.epoch;
         }
+        broker.is_redundant = broker.fenced && (broker.is_redundant || record.is_redundant);
         broker.in_controlled_shutdown |= record.in_controlled_shutdown > 0;
     }
 
@@ -194,6 +203,7 @@ impl BrokersImage {
                 endpoints: broker.endpoints.clone(),
                 rack: broker.rack.clone(),
                 fenced: broker.fenced,
+                is_redundant: broker.is_redundant,
                 in_controlled_shutdown: broker.in_controlled_shutdown,
                 runs_schema_registry: broker.runs_schema_registry,
                 unfenced_epoch: if broker.fenced { broker.unfenced_epoch } else { 0 },

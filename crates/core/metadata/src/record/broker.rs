@@ -26,6 +26,9 @@ pub struct RegisterBrokerRecord {
     /// The log directories of this and earlier registrations, oldest first.
     #[field(versions = "0+", tag = 2)]
     pub directories: Vec<DirectoryUse>,
+    /// Only in snapshots, for a fenced broker: see [`BrokerChangeRecord::is_redundant`].
+    #[field(versions = "0+", tag = 3)]
+    pub is_redundant: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -73,5 +76,8 @@ pub struct BrokerChangeRecord {
     #[field(versions = "0+", tag = 1)]
     pub in_controlled_shutdown: i8,
     // Releases before 0.8.0 wrote tag 2, so it must not be used again.
+    /// The other replicas have synced all that this fenced broker can have fetched. That holds until it is unfenced.
+    #[field(versions = "0+", tag = 3)]
+    pub is_redundant: bool,
     pub unknown_tagged_fields: TaggedFields,
 }

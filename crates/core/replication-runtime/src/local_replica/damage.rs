@@ -7,7 +7,7 @@ use std::io;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 use dohle_protocol::node_report::ReplicaLoss;
-use dohle_replication::{FetcherStep, LogExtent, LostEnd, Reliance};
+use dohle_replication::{FetcherStep, LogExtent, LostEnd, Reliance, ReplicaLog};
 use dohle_storage::{PartitionLog, ReadError, ReadRequest, ReadResult, ReadView};
 
 use super::{DiskHung, LocalReplica, State};
@@ -258,6 +258,15 @@ impl LocalReplica {
             directory_id: directory.id(),
             directory_epoch: directory.broker_epoch(),
             ..state.integrity.report(state.log_extent())
+        })
+    }
+
+    /// Like [`LocalReplica::report`], for a replica that leads only if its log continues another.
+    pub(crate) fn report_with_epochs(&self) -> Result<ReplicaReport, DiskHung> {
+        let earlier_epochs = self.lock()?.storage.earlier_epochs();
+        Ok(ReplicaReport {
+            earlier_epochs,
+            ..self.report()?
         })
     }
 

@@ -18,6 +18,7 @@ use dohle_replication::{ReassignmentSync, Reliance};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::fenced_peers::FencedPeers;
 use crate::local_replica::LocalReplica;
 use crate::table::ReplicaTable;
 
@@ -34,6 +35,7 @@ pub struct ReplicaReports {
     recovering: Mutex<BTreeMap<Key, i32>>,
     /// Replicas whose sync a reassignment awaits.
     syncing: Mutex<BTreeMap<Key, Weak<LocalReplica>>>,
+    fenced_peers: FencedPeers,
     added: Notify,
 }
 
@@ -60,9 +62,16 @@ impl ReplicaReports {
         self.added.notify_one();
     }
 
-    /// Triggers a heartbeat, after a sync that a reassignment awaits has completed.
-    pub(crate) fn on_synced(&self) {
-        self.added.notify_one();
+    /// Triggers a heartbeat after a sync that the controller may be waiting for.
+    pub(crate) fn on_synced(&self, is_for_reassignment: bool) {
+        if is_for_reassignment || self.fenced_peers.is_syncing() {
+            self.added.notify_one();
+        }
+    }
+
+    /// The fenced brokers whose shared logs are synced. Starts the syncs that are due. Blocks.
+    pub fn collect_synced_for(&self, image: &ClusterImage, replicas: &ReplicaTable, me: BrokerId) -> Vec<BrokerId> {
+        self.fenced_peers.collect_synced(image, replicas, me)
     }
 
     /// The syncs to confirm to the controller. Starts those that are due.
@@ -117,6 +126,9 @@ impl ReplicaReports {
     /// may rely on them again.
     pub fn on_metadata_update(&self, image: &ClusterImage, me: BrokerId) {
         self.scan_damaged(image, me, |_| {});
+        if self.fenced_peers.has_new(image, me) {
+            self.added.notify_one();
+        }
     }
 
     fn scan_damaged(&self, image: &ClusterImage, me: BrokerId, mut report: impl FnMut(&LocalReplica)) {
@@ -191,7 +203,10 @@ impl ReplicaReports {
                 // The key may have been added after `image` was taken.
                 return known.is_some_and(|partition| partition.partition_epoch < *partition_epoch);
             };
-            let report = replica(key).and_then(|replica| replica.report().ok());
+            let report = replica(key).and_then(|replica| match partition.last_known_elr.contains(&me) {
+                true => replica.report().ok(),
+                false => replica.report_with_epochs().ok(),
+            });
             // Only a comparison of logs needs to hear of one that is not open. It would otherwise count as a loss.
             reports.extend(report.or_else(|| partition.is_in_unclean_recovery().then(|| without_log(*key, Some(partition)))));
             true

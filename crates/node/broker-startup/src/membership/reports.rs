@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_controller_runtime::ControllerClient;
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{BrokerId, Offset};
 use dohle_protocol::messages::broker_heartbeat::{ReplicaReport, SyncedReplica};
 use dohle_replication_runtime::ReplicaNode;
 use tokio::task::{JoinError, JoinHandle};
@@ -18,6 +18,8 @@ pub(super) struct Reports {
     /// `None` if the reports were not collected in time.
     pub(super) replicas: Option<Vec<ReplicaReport>>,
     pub(super) synced: Vec<SyncedReplica>,
+    /// The fenced brokers whose shared logs are synced.
+    pub(super) synced_for: Vec<BrokerId>,
 }
 
 pub(super) struct Reporter {
@@ -54,6 +56,7 @@ impl Reporter {
                 applied: self.controller.applied_offset.offset(),
                 replicas: None,
                 synced: Vec::new(),
+                synced_for: Vec::new(),
             })
         })
     }
@@ -79,5 +82,6 @@ fn collect_reports(node: &ReplicaNode, applied: Offset) -> Reports {
         applied,
         replicas: Some(replicas),
         synced: reports.collect_synced(),
+        synced_for: reports.collect_synced_for(&image, &node.replicas, me),
     }
 }

@@ -58,7 +58,7 @@ pub(super) fn check(snapshot: &ClusterSnapshot, nodes: &[Node], findings: &mut F
                             &tp,
                             partition,
                             adding.unwrap_or_default(),
-                            missing_logs.contains_key(&tp),
+                            missing_logs.get(&tp).map_or(&[], Vec::as_slice),
                             &nodes,
                         ),
                     )
@@ -103,7 +103,7 @@ fn why_offline(
     tp: &TopicPartition,
     partition: &Partition,
     adding: &[i32],
-    is_missing: bool,
+    missing: &[i32],
     nodes: &BTreeMap<i32, &Node>,
 ) -> String {
     let is_impaired =
@@ -116,8 +116,9 @@ fn why_offline(
         .replicas
         .iter()
         .filter(|id| partition.in_sync.contains(id) || eligible.contains(id));
-    // A partition that waits for a missing log does not need the others, unless they were in sync.
-    let may_be_awaited = |id: &i32| is_impaired(id) && (eligible.is_empty() || !is_missing);
+    // If all logs that were in sync are missing, no other replica can end the wait.
+    let has_log = was_in_sync.clone().any(|id| !missing.contains(id));
+    let may_be_awaited = |id: &i32| is_impaired(id) && (eligible.is_empty() || has_log);
     let candidates = [
         Vec::from_iter(was_in_sync.copied().filter(is_impaired)),
         Vec::from_iter(partition.replicas.iter().copied().filter(may_be_awaited)),
@@ -126,7 +127,7 @@ fn why_offline(
         Vec::from_iter(partition.replicas.iter().copied().filter(is_absent)),
     ];
     match candidates.iter().find(|ids| !ids.is_empty()) {
-        None if is_missing => "waits for its missing log".to_owned(),
+        None if !missing.is_empty() => "waits for its missing log".to_owned(),
         None => "waits for a replica's log (see the brokers' logs), or for `dohle leader-election --election-type unclean`".to_owned(),
         Some(ids) if ids.iter().all(|id| adding.contains(id) && !partition.in_sync.contains(id)) => {
             format!("waits for {}, or for `dohle reassign-partitions --cancel`", named(nodes, ids, ""))

@@ -212,6 +212,44 @@ fn a_broker_that_is_gone_for_ever_is_waited_for_until_it_is_unregistered() {
 }
 
 #[test]
+fn a_replica_outside_the_isr_is_waited_for_unless_all_others_have_synced_since_it_could_fetch() {
+    for (confirming, is_unfenced_again, leader) in [(&[1, 2][..], false, 1), (&[1], false, -1), (&[1, 2], true, -1)] {
+        let mut cluster = Cluster::of(3);
+        cluster.on_replicas(&[1, 2, 3]);
+        cluster.fence(3);
+        confirming.iter().for_each(|id| confirm_sync_for(&mut cluster, *id, 3));
+        if is_unfenced_again {
+            cluster.alive(3);
+            cluster.fence(3);
+        }
+        for id in [2, 1] {
+            kill(&mut cluster, id);
+        }
+        for id in [2, 1] {
+            cluster.register(id, 900 + id as u128).unwrap();
+            cluster.alive(id);
+        }
+        // After the crashes, a sync comes too late.
+        for id in [1, 2] {
+            confirm_sync_for(&mut cluster, id, 3);
+        }
+        show(&mut cluster, 1, INTACT, (0, 12));
+        show(&mut cluster, 2, INTACT, (0, 11));
+        assert_eq!(cluster.led("t").0, leader, "{confirming:?} {is_unfenced_again}");
+    }
+}
+
+fn confirm_sync_for(cluster: &mut Cluster, id: i32, fenced: i32) {
+    let heartbeat = BrokerHeartbeatRequest {
+        broker_id: id,
+        broker_epoch: cluster.epoch(id),
+        current_metadata_offset: cluster.offset(),
+        ..Default::default()
+    };
+    cluster.beat_with(heartbeat.with_synced_for(&[BrokerId(fenced)])).unwrap();
+}
+
+#[test]
 fn if_a_lone_leader_lost_its_log_only_an_operator_elects_the_longest_other_one() {
     let mut cluster = Cluster::of(3);
     cluster.on_replicas(&[1, 2, 3]);

@@ -5,15 +5,17 @@
 //! logs, and needs one log without a known loss. Otherwise the partition waits for a volume, or for the operator.
 
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
-use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
+use dohle_protocol::messages::broker_heartbeat::{EarlierEpoch, ReplicaReport};
 use dohle_replication::Condition;
 
 use crate::mutant::{Mutant, mutant_is};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(super) struct Replica {
     pub(super) id: BrokerId,
     pub(super) is_active: bool,
+    /// See [`BrokerImage::is_redundant`](crate::image::brokers::BrokerImage::is_redundant).
+    pub(super) is_redundant: bool,
     pub(super) is_last_in_sync: bool,
     /// Whether the replica had all committed records at the time of the last commit, and the metadata show no loss since.
     pub(super) was_in_sync: bool,
@@ -22,6 +24,7 @@ pub(super) struct Replica {
     pub(super) is_sole: bool,
     /// `None` until the broker has reported.
     pub(super) log: Option<Log>,
+    pub(super) earlier_epochs: Vec<EarlierEpoch>,
     /// Whether the log is older than the one with which the replica was in sync. That one may be hidden under a mounted volume.
     pub(super) is_outdated: bool,
 }
@@ -67,6 +70,16 @@ impl Replica {
         self.condition() <= Some(Condition::Unreadable)
     }
 
+    /// Whether the replica has the last record of `other`, and therefore all before it. An epoch has one leader, so that is the same record.
+    fn continues(&self, other: Log) -> bool {
+        let Some(log) = self.log.filter(|log| log.condition == Condition::Intact && !self.is_outdated) else {
+            return false;
+        };
+        let earlier = self.earlier_epochs.iter().map(|it| (LeaderEpoch(it.epoch), Offset(it.end_offset)));
+        let mut epochs = earlier.chain([(log.last_epoch, log.end)]);
+        other.end == Offset::ZERO || epochs.any(|(epoch, end)| epoch == other.last_epoch && end >= other.end)
+    }
+
     /// Whether the replica has the log with which it was in sync, so that only a power failure can have taken records from its end.
     fn is_sound(&self) -> bool {
         let has_its_end = |log: Log| match log.condition {
@@ -82,10 +95,7 @@ impl Replica {
 /// The next leader, or `None` if the partition has to wait.
 pub(super) fn decide(replicas: &[Replica]) -> Option<BrokerId> {
     let is_awaited = |it: &Replica| it.is_absent() && (it.is_active || !mutant_is(Mutant::ShortLogElected));
-    // Electing the target of a reassignment for a log that may come back would complete the reassignment, and delete that log.
-    let lacks_log = replicas
-        .iter()
-        .any(|it| it.is_outdated || it.condition() == Some(Condition::Missing));
+    let lacks_log = lacks_log(replicas);
     let has_sound_log =
         replicas.iter().any(|it| it.is_sound() && !(it.is_move_target && lacks_log)) || mutant_is(Mutant::MissingLogElected);
     if replicas.iter().any(is_awaited) || !has_sound_log {
@@ -95,19 +105,26 @@ pub(super) fn decide(replicas: &[Replica]) -> Option<BrokerId> {
     best.is_active.then_some(best.id)
 }
 
-/// Replaces `best` by an active replica whose log continues its log, and so has all its records and more. After several power failures
-/// that can save committed records, and it needs no wait for a broker that is down. `None` while an active replica has not reported.
+/// Replaces `best` by a replica whose log continues its log, and so has all its records and more. After several power failures that can
+/// save committed records. `None` while such a replica, or one that may turn out to be one, is absent.
 pub(super) fn extend(replicas: &[Replica], best: BrokerId) -> Option<BrokerId> {
     let own = replicas.iter().find(|replica| replica.id == best)?.log?;
-    let mut longest = (own.last_epoch, own.end, best);
-    for replica in replicas.iter().filter(|it| it.is_active && !it.is_move_target) {
+    let (mut longest, mut leader) = ((own.last_epoch, own.end, true), best);
+    for replica in replicas.iter().filter(|it| !it.is_redundant) {
         let log = replica.log?;
-        let continues = log.condition == Condition::Intact && (log.last_epoch == own.last_epoch || own.end == Offset::ZERO);
-        if continues && !replica.is_outdated && (log.last_epoch, log.end) > (longest.0, longest.1) {
-            longest = (log.last_epoch, log.end, replica.id);
+        let position = (log.last_epoch, log.end, replica.is_active);
+        if replica.continues(own) && position > longest && !(replica.is_move_target && lacks_log(replicas)) {
+            (longest, leader) = (position, replica.id);
         }
     }
-    Some(longest.2)
+    longest.2.then_some(leader)
+}
+
+/// Whether a log that is out of sight may come back. Electing the target of a reassignment would complete that, and delete the log.
+fn lacks_log(replicas: &[Replica]) -> bool {
+    replicas
+        .iter()
+        .any(|it| it.is_outdated || it.condition() == Some(Condition::Missing))
 }
 
 /// Chooses the leader for an operator's unclean election, ignoring fenced brokers and missing logs.
@@ -164,6 +181,8 @@ mod tests {
             let mut replica = Replica {
                 id: BrokerId(id),
                 is_active: true,
+                is_redundant: description.contains("redundant"),
+                earlier_epochs: Vec::new(),
                 is_last_in_sync: id == 1,
                 was_in_sync: true,
                 is_move_target: description.contains("target"),
@@ -183,7 +202,11 @@ mod tests {
                     })
                 };
                 match name {
-                    "unreported" | "later" | "target" => {}
+                    "unreported" | "later" | "target" | "redundant" => {}
+                    "after" => replica.earlier_epochs.push(EarlierEpoch {
+                        end_offset: end.0,
+                        ..EarlierEpoch::default()
+                    }),
                     "fenced" => replica.is_active = false,
                     "lost" => replica.was_in_sync = false,
                     "outdated" => replica.is_outdated = true,
@@ -244,8 +267,14 @@ mod tests {
             (&["intact=10", "intact=10"], Some(1)),
             (&["intact=10", "later intact=12"], Some(1)),
             (&["intact=0", "later intact=12"], Some(2)),
+            (&["intact=10", "later intact=12 after=9"], Some(1)),
+            (&["intact=10", "later intact=12 after=10"], Some(2)),
+            (&["intact=10", "target intact=12"], Some(2)),
             (&["intact=10", "cut=12", "target intact=12", "outdated intact=12"], Some(1)),
-            (&["intact=10", "fenced intact=12", "fenced", "unreadable"], Some(1)),
+            (&["intact=10", "fenced intact=10", "fenced redundant", "unreadable"], Some(1)),
+            (&["intact=10", "fenced intact=12"], None),
+            (&["intact=10", "fenced intact=12", "intact=12"], Some(3)),
+            (&["intact=10", "fenced"], None),
             (&["intact=10", "unreported"], None),
         ];
         for (descriptions, expected) in table {
