@@ -6,7 +6,7 @@
 //!
 //! So a first batch with a sequence above 0 gets a retriable error, until its predecessors arrive or the client's request to the old leader
 //! must have timed out. Then the lowest rejected sequence is accepted first. The others are rejected for as long again, so that none of
-//! them overtakes it.
+//! them overtakes it. After a planned change the old leader responds, so the caller passes a short wait.
 
 use std::collections::BTreeMap;
 

@@ -441,14 +441,13 @@ impl LocalReplica {
         if (leader.is_paused() || self.services.is_closing()) && context.origin == AppendOrigin::Client && context.acks != Acks::None {
             return Err(ErrorCode::NotLeaderOrFollower.into());
         }
-        let is_taking_over = context.sequence_wait_ms > 0 && leader.is_taking_over(clock::steady_ms());
         if let Some(header) = pending.batch.header
             && header.is_transactional()
             && context.origin == AppendOrigin::Client
         {
             self.admit(state, header, &mut pending.batch.records, context)?;
         }
-        let sequence_wait_ms = if is_taking_over { context.sequence_wait_ms } else { 0 };
+        let sequence_wait_ms = state.role().sequence_wait_ms(context.sequence_wait_ms, clock::steady_ms());
         let (info, batch) = self.write(state, pending, context, sequence_wait_ms, effects)?;
         let is_parked = state.replica.park_until_acknowledged(context.acks, info.last_offset + 1, ticket);
         Ok(Produced { info, is_parked, batch })

@@ -22,6 +22,8 @@ pub struct Assignment {
     pub uses_durable_mark: bool,
     /// The replica that the leader is to hand the leadership over to.
     pub successor: Option<BrokerId>,
+    /// The replicas whose brokers are in a controlled shutdown, and still respond.
+    pub stopping: Vec<BrokerId>,
     /// The balancer is moving a partition with one replica. The new replica does not count toward the minimum ISR, or writes would block.
     pub is_moving_sole_replica: bool,
     /// A reassignment may remove all other in-sync replicas at any moment, so this replica already syncs as if it were the only one.
@@ -46,12 +48,18 @@ impl Assignment {
             needs_release: false,
             uses_durable_mark: false,
             successor: None,
+            stopping: Vec::new(),
             is_moving_sole_replica: false,
             may_be_left_alone: false,
             awaits_sync: false,
             is_recovering: false,
             clean_epochs: 0,
         }
+    }
+
+    /// Whether a leader that has just been replaced has failed. One that has handed over stays in sync, is stopping, or was moved away.
+    pub(crate) fn has_failed(&self, former_leader: BrokerId) -> bool {
+        self.replicas.contains(&former_leader) && !self.isr.contains(&former_leader) && !self.stopping.contains(&former_leader)
     }
 }
 

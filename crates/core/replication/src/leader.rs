@@ -133,7 +133,7 @@ impl Leader {
     }
 
     /// Whether clients may still have requests in flight to a previous leader.
-    pub fn is_taking_over(&self, now_ms: i64) -> bool {
+    pub(crate) fn is_taking_over(&self, now_ms: i64) -> bool {
         !self.followers.is_empty() && now_ms < self.takeover_ends_ms
     }
 

@@ -38,6 +38,9 @@ pub const FETCHES_AFTER_CONSUMER_MAX: u32 = 1_000;
 /// They refresh their metadata every 5 minutes, and a hanging broker can delay that.
 pub const TAKEOVER_MS: i64 = 10 * 60 * 1000;
 
+/// How long a leader waits for a producer's earlier batches after a hand-over. The old leader rejects them at once, and the client retries.
+pub const HANDOVER_SEQUENCE_WAIT_MS: i64 = 1_000;
+
 /// How long after rejecting an idempotent producer's batch a broker also rejects the later batches that were already in flight.
 pub const REJECTED_BATCHES_REMEMBERED_MS: i64 = 30_000;
 

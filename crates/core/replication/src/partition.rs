@@ -11,6 +11,7 @@ use crate::follower::Follower;
 use crate::follower_fetch::{FetchMode, FetchPosition, FetchResult, FetchToken, FollowerFetch, FollowerFetchResult, FollowerStep};
 use crate::isr::{IsrProposal, IsrState};
 use crate::leader::Leader;
+use crate::limits::{HANDOVER_SEQUENCE_WAIT_MS, TAKEOVER_MS};
 use crate::mutant::{Mutant, mutant_is};
 use crate::waiters::{ByteWaiters, OffsetWaiters, ParkedFetch, Reader, WaitKey};
 
@@ -35,6 +36,8 @@ pub struct Partition<P, F> {
     high_watermark: Offset,
     /// The slow broker that a leader keeps out of the ISR while enough other replicas are in sync.
     demoted: Option<BrokerId>,
+    /// Until this time, requests of clients may be stuck at a leader that has failed.
+    failover_ends_ms: i64,
     next_token: u64,
     /// The `acks=all` responses, which wait for the high watermark.
     produces: OffsetWaiters<P>,
@@ -57,6 +60,7 @@ impl<P, F: ParkedFetch> Partition<P, F> {
             partition_epoch: -1,
             high_watermark,
             demoted: None,
+            failover_ends_ms: i64::MIN,
             next_token: 0,
             produces: OffsetWaiters::new(),
             own_produces: OffsetWaiters::new(),
@@ -101,6 +105,26 @@ impl<P, F: ParkedFetch> Partition<P, F> {
         }
     }
 
+    /// How long a leader waits for the earlier batches of an unknown producer, whose client resends a stuck request after `resend_ms`.
+    #[inline]
+    pub fn sequence_wait_ms(&self, resend_ms: i64, now_ms: i64) -> i64 {
+        match &self.role {
+            Role::Leader(leader) if leader.is_taking_over(now_ms) && now_ms < self.failover_ends_ms => resend_ms,
+            Role::Leader(leader) if leader.is_taking_over(now_ms) => resend_ms.min(HANDOVER_SEQUENCE_WAIT_MS),
+            _ => 0,
+        }
+    }
+
+    /// Whether `assignment` follows the failure of a leader. A replica that starts without another leader has to assume so.
+    fn is_failover(&self, assignment: &Assignment) -> bool {
+        if self.leader_epoch.is_none() {
+            return assignment.leader_epoch > LeaderEpoch(0) && [self.me, BrokerId::NONE].contains(&assignment.leader);
+        }
+        // The last ISR member stays in the ISR when it fails.
+        let is_gone = assignment.leader.is_none() && !assignment.stopping.contains(&self.leader);
+        !self.leader.is_none() && self.leader != assignment.leader && (is_gone || assignment.has_failed(self.leader))
+    }
+
     fn check_epoch(&self, current_leader_epoch: LeaderEpoch) -> Result<(), ErrorCode> {
         if !current_leader_epoch.is_none() && current_leader_epoch < self.leader_epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
@@ -134,6 +158,9 @@ impl<P, F: ParkedFetch> Partition<P, F> {
             return effects;
         }
         let is_new_epoch = assignment.leader_epoch > self.leader_epoch;
+        if self.is_failover(assignment) {
+            self.failover_ends_ms = now_ms.saturating_add(TAKEOVER_MS);
+        }
         self.partition_epoch = assignment.partition_epoch;
         self.leader_epoch = assignment.leader_epoch;
         self.leader = assignment.leader;

@@ -5,6 +5,7 @@ mod writer;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use dohle_client::Producer;
 use dohle_sim_nodes::{
     Cluster, ClusterBuilder, MachineId, NodeFault, Partition, Simulation, block_on, millis, network, now, secs, seed, simulate, sleep,
     wait_until,
@@ -101,6 +102,50 @@ fn on_healthy_links_a_change_pauses_writes_for_little_more_than_the_clients_back
         let writer = Writer::start(&cluster, &partition, "1");
         CHANGES.into_iter().for_each(|change| change_leader(&cluster, &partition, change));
         writer.check(millis(400));
+    });
+}
+
+/// A cluster whose partition has forgotten the idempotent producer, which has written before.
+fn with_forgotten_producer() -> (Cluster, Partition, Producer) {
+    let cluster = three_brokers()
+        .set("producer.id.expiration.ms", "3000")
+        .set("producer.id.expiration.check.interval.ms", "500")
+        .start();
+    let partition = cluster.topic("t").on(&BROKERS).create();
+    let producer = cluster.producer(&[("request.timeout.ms", "30000"), ("delivery.timeout.ms", "100000")]);
+    partition.write_with(&producer, [0]).unwrap();
+    sleep(secs(10));
+    (cluster, partition, producer)
+}
+
+fn time_of_write(partition: &Partition, producer: &Producer) -> Duration {
+    let began = now();
+    partition.write_with(producer, [1]).unwrap();
+    now() - began
+}
+
+#[test]
+fn a_producer_that_the_new_leader_does_not_know_hardly_waits_after_a_planned_change() {
+    for change in CHANGES {
+        simulate(move || {
+            let (cluster, partition, producer) = with_forgotten_producer();
+            change_leader(&cluster, &partition, change);
+            let time = time_of_write(&partition, &producer);
+            assert!(time < PAUSE_MAX, "{change:?}: {time:?}");
+        });
+    }
+}
+
+#[test]
+fn an_unknown_producer_waits_for_batches_at_a_frozen_leader_even_if_a_planned_change_follows() {
+    simulate(|| {
+        let (cluster, partition, producer) = with_forgotten_producer();
+        cluster.pause(2);
+        sleep(secs(15));
+        assert_eq!(partition.leader(), 3);
+        cluster.resume(2);
+        partition.move_to(&[4, 2]);
+        assert!(time_of_write(&partition, &producer) > secs(30));
     });
 }
 

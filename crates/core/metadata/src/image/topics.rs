@@ -321,6 +321,7 @@ impl PartitionImage {
 
     /// The partition as its replica on broker `me` needs to know it.
     pub fn assignment(&self, image: &ClusterImage, key: PartitionKey, me: BrokerId) -> Assignment {
+        let is_stopping = |id: &BrokerId| image.broker(*id).is_some_and(|it| it.in_controlled_shutdown && !it.fenced);
         Assignment {
             leader: self.leader,
             leader_epoch: self.leader_epoch,
@@ -331,6 +332,7 @@ impl PartitionImage {
             needs_release: self.needs_release(image),
             uses_durable_mark: image.features().leaders_release_elr(),
             successor: self.successor,
+            stopping: self.replicas.iter().copied().filter(is_stopping).collect(),
             is_moving_sole_replica: self.replicas.len() == 2 && image.balancer().moves.contains_key(&key),
             may_be_left_alone: self.may_leave_alone(me),
             awaits_sync: self.awaits_sync_of(me),

@@ -23,6 +23,7 @@ pub(super) fn of_three(partition_epoch: i32, isr: &[i32]) -> Assignment {
         replicas: ids(&[1, 2, 3]),
         isr: ids(isr),
         successor: None,
+        stopping: Vec::new(),
         is_moving_sole_replica: false,
         may_be_left_alone: false,
         awaits_sync: false,

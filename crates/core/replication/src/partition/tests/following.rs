@@ -36,6 +36,7 @@ fn led_by(leader: i32, epoch: i32) -> Assignment {
         replicas: ids(&[1, 2, 3]),
         isr: ids(&[1, 2, 3]),
         successor: None,
+        stopping: Vec::new(),
         is_moving_sole_replica: false,
         may_be_left_alone: false,
         awaits_sync: false,
