@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use dohle_client::consumer::{GroupMetadata, OffsetAndMetadata};
-use dohle_sim_nodes::{Cluster, DATA_DIR, Partition, block_on, network, secs, simulate, sleep, wait_until};
+use dohle_sim_nodes::{Cluster, DATA_DIR, Partition, block_on, network, now, secs, simulate, sleep, wait_until};
 use dohle_storage::Disk;
 
 /// Node 1 is the controller, and the brokers begin at 2.
@@ -43,6 +43,41 @@ fn a_sole_target_that_loses_power_as_it_joins_the_isr_has_all_records() {
         wait_until("the move is complete", || partition.metadata().replicas == [3]);
         assert_holds(&partition, 100);
     });
+}
+
+#[test]
+fn a_move_does_not_wait_for_a_dead_replica_that_it_does_not_concern() {
+    for (replicas, targets) in [(&[2, 3, 4][..], &[5, 3, 4][..]), (&[2, 4], &[5, 4]), (&[2, 4], &[2, 4, 5])] {
+        simulate(move || {
+            let cluster = with_brokers(4);
+            let partition = cluster.topic("t").on(replicas).create();
+            partition.write(0..100);
+            cluster.stop(4);
+            let began = now();
+            partition.move_to(targets);
+            assert!(now() - began < secs(5), "{:?}", now() - began);
+            cluster.cut_power(5);
+            cluster.restart(5);
+            assert_holds(&partition, 100);
+        });
+    }
+}
+
+#[test]
+fn a_move_waits_for_a_dead_replica_if_its_end_would_shrink_the_isr_or_stop_writes() {
+    for (targets, min_isr) in [(&[3, 4][..], "1"), (&[5, 3, 4], "3")] {
+        simulate(move || {
+            let cluster = with_brokers(4);
+            let partition = cluster.topic("t").on(&[2, 3, 4]).set("min.insync.replicas", min_isr).create();
+            cluster.stop(4);
+            partition.start_move_to(targets);
+            sleep(secs(20));
+            assert!(partition.metadata().in_sync.contains(&2));
+            partition.write(0..100);
+            cluster.restart(4);
+            partition.wait_for_isr(targets);
+        });
+    }
 }
 
 #[test]

@@ -64,8 +64,7 @@ pub(super) fn endings(now: Situation<'_>, model: &Model, driver: &Driver) -> Vec
     let ending = |(key, assigned, change): (PartitionKey, &PartitionImage, &ReplicaMove)| {
         let is_abandoned = |id: BrokerId| is_draining(id) || monitor.is_lost(now, id, key);
         let dropped = if assigned.isr.contains(&change.to) {
-            // The target is in sync, but a reassignment completes only when all its replicas are. So drop a lagging replica that is leaving
-            // or lost.
+            // The target is in sync, but the reassignment may wait for another replica. So drop a lagging one that is leaving or lost.
             let mut lagging = assigned.replicas.iter().rev().copied().filter(|id| !assigned.isr.contains(id));
             lagging.find(|id| *id == change.from || is_draining(*id) || is_abandoned(*id) && now.wants(Reason::Lost))?
         } else if is_hopeless(key, change.to) {

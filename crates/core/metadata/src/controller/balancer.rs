@@ -280,7 +280,8 @@ fn drop_replica(partition: &mut PartitionImage, running: &ReplicaMove, dropped: 
         return None;
     }
     // The reassignment only waits for the target replicas to sync their logs, so let it complete.
-    if partition.awaits_syncs() {
+    let lacks_target = !partition.is_reassignment_cancelled() && partition.target_replicas().any(|id| !partition.isr.contains(&id));
+    if partition.awaits_syncs() && !lacks_target {
         return None;
     }
     // The replica being moved away is last in the list, and takes the position of the dropped one.

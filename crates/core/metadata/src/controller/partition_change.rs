@@ -276,7 +276,7 @@ impl PartitionChange<'_> {
         (stays && self.after.isr.contains(&leader)).then_some(leader)
     }
 
-    /// Completes a reassignment once all target replicas are in sync. If it removes a replica, they must also have synced their logs.
+    /// Completes a reassignment once enough target replicas are in sync. If it removes a replica, they must also have synced their logs.
     fn complete_reassignment(&mut self) {
         if !self.after.removing_replicas.is_empty() && self.cause != Cause::TargetsSynced {
             return;

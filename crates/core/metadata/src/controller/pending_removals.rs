@@ -69,16 +69,19 @@ impl Controller {
             let Some(partition) = topic.partitions.get(index).filter(|partition| partition.awaits_syncs()) else {
                 return false;
             };
+            // A target that is down is not waited for, unless the partition would reject writes without the old replicas.
+            let rules = self.rules(draft, &topic.name);
+            let needed = rules.min_insync_replicas.min(partition.target_replicas().count());
+            if !partition.is_reassignment_cancelled() && partition.targets_in_sync().count() < needed {
+                return true;
+            }
             let has_synced = |id| confirmed.get(&id) == Some(&partition.partition_epoch);
             // Do not wait for syncs to remove only unregistered brokers: their replicas are lost, and a sole broker may send no heartbeats.
             let removes_copy = partition.removing_replicas.iter().any(|id| image.broker(*id).is_some());
-            if removes_copy
-                && !mutant_is(Mutant::RemovedBeforeSync)
-                && !partition.target_replicas().filter(|id| partition.isr.contains(id)).all(has_synced)
-            {
+            if removes_copy && !mutant_is(Mutant::RemovedBeforeSync) && !partition.targets_in_sync().all(has_synced) {
                 return true;
             }
-            let record = PartitionChange::new((*id, *index), partition, self.rules(draft, &topic.name), Cause::TargetsSynced).record();
+            let record = PartitionChange::new((*id, *index), partition, rules, Cause::TargetsSynced).record();
             draft.extend(record.map(Into::into));
             false
         });

@@ -379,11 +379,25 @@ impl PartitionImage {
         self.replicas.iter().copied().filter(|id| !self.removing_replicas.contains(id))
     }
 
-    /// Whether all target replicas are in sync. One is enough for a cancelled reassignment, which removes only the replicas that it added.
+    pub(crate) fn targets_in_sync(&self) -> impl Iterator<Item = BrokerId> {
+        self.target_replicas().filter(|id| self.isr.contains(id))
+    }
+
+    /// Whether the reassignment is cancelled, and so removes only the replicas that it added.
+    pub(crate) fn is_reassignment_cancelled(&self) -> bool {
+        self.adding_replicas == self.removing_replicas
+    }
+
+    /// Whether enough target replicas are in sync: the added ones, and as many as there are of the original ones, unless all are.
+    /// One is enough for a cancelled reassignment.
     pub(crate) fn are_targets_in_sync(&self) -> bool {
-        let is_cancelled = self.adding_replicas == self.removing_replicas;
-        let in_sync = self.target_replicas().filter(|id| self.isr.contains(id)).count();
-        in_sync > 0 && (is_cancelled || in_sync == self.target_replicas().count())
+        let in_sync = self.targets_in_sync().count();
+        let originals = self.isr.iter().filter(|id| !self.adding_replicas.contains(id)).count();
+        let has_added = self
+            .target_replicas()
+            .all(|id| self.isr.contains(&id) || !self.adding_replicas.contains(&id));
+        let keeps_isr_size = in_sync >= originals.min(self.target_replicas().count());
+        in_sync > 0 && (self.is_reassignment_cancelled() || (has_added && keeps_isr_size))
     }
 
     /// Whether the reassignment only waits for the in-sync target replicas to sync their logs before it removes the old replicas.
@@ -398,9 +412,13 @@ impl PartitionImage {
     /// Whether completing or cancelling the reassignment would leave this replica as the only one in sync.
     pub fn may_leave_alone(&self, replica: BrokerId) -> bool {
         let is_only_original = |among: &[BrokerId]| among.iter().filter(|id| !self.adding_replicas.contains(id)).eq([&replica]);
+        let is_only_target = self
+            .target_replicas()
+            .filter(|id| *id == replica || self.isr.contains(id))
+            .eq([replica]);
         self.is_reassigning()
             && !mutant_is(Mutant::RemovedBeforeSync)
-            && (self.target_replicas().eq([replica]) || is_only_original(&self.replicas) || is_only_original(&self.isr))
+            && (is_only_target || is_only_original(&self.replicas) || is_only_original(&self.isr))
     }
 
     pub(crate) fn to_record(&self, topic: TopicId, index: PartitionIndex) -> PartitionRecord {
