@@ -17,7 +17,8 @@ pub const NODE_REPORT: u32 = 20_000;
 pub const ACCEPTED_GAPS: u32 = 20_000;
 /// In a partition of a DeleteRecords response: the error message, in UTF-8. Kafka has no field for it.
 pub const ERROR_MESSAGE: u32 = 20_000;
-/// In a partition of a Fetch response to a follower: the tombstone offset (int64), if the fetch is below it.
+/// In a partition of a Fetch response to a follower: the tombstone offset (int64), if the fetch is below it. From 0.8.0 on, the offset
+/// up to which the leader has compacted its log (int64) follows.
 pub const TOMBSTONE_OFFSET: u32 = 20_037;
 /// In a follower's Fetch request and its response: no content, and the session is pipelined. In a partition of that request: flags (int8).
 /// In a partition of that response: the offset after its records (int64).

@@ -22,6 +22,8 @@ pub const CLOSED_MANIFEST: &str = "dohle.manifest.closed.tmp";
 pub const RECORDS_LOST: &str = "records-lost";
 /// An empty file that exists while every record that the replica has let count as committed is synced.
 pub const DURABLE_MARK: &str = "durable";
+/// Says how much of a replica's copy has come from logs that were compacted.
+pub const COMPACTED_PREFIX: &str = "compacted-prefix";
 
 /// The suffix of a deleted segment's files. They are removed after a delay, or at the next start.
 pub const DELETED: &str = ".deleted";
@@ -60,7 +62,16 @@ pub(crate) fn is_of_a_log(name: &str) -> bool {
         SEGMENT.contains(&extension) || [SNAPSHOT, RESUME].contains(&extension)
     });
     let plain = name.strip_suffix(".tmp").unwrap_or(name);
-    is_segments || name.starts_with(MANIFEST) || [PARTITION_METADATA, LEADER_EPOCH_CHECKPOINT, RECORDS_LOST, DURABLE_MARK].contains(&plain)
+    is_segments
+        || name.starts_with(MANIFEST)
+        || [
+            PARTITION_METADATA,
+            LEADER_EPOCH_CHECKPOINT,
+            RECORDS_LOST,
+            DURABLE_MARK,
+            COMPACTED_PREFIX,
+        ]
+        .contains(&plain)
 }
 
 #[cfg(test)]

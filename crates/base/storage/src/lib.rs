@@ -85,7 +85,9 @@ pub use journal::Journal;
 pub use log_config::{CompressionSetting, LogConfig};
 pub use log_dir::{FoundLog, LOCK, LockedDir, LogDir, LogDirError, LogPositions, METADATA_LOG_DIR, SECURITY_DIR};
 pub use meta_properties::MetaProperties;
-pub use partition_log::{AppendContext, AppendError, AppendInfo, AppendOrigin, LogError, LogIdentity, OpenError, OpenState, PartitionLog};
+pub use partition_log::{
+    AppendContext, AppendError, AppendInfo, AppendOrigin, CompactedPrefix, LogError, LogIdentity, OpenError, OpenState, PartitionLog,
+};
 pub use partition_log::{DamagedRange, LogKind, PatchError, RepairNeed, SegmentSummary, SetAside};
 pub use read_view::{Found, ReadError, ReadRequest, ReadResult, ReadView};
 pub use remembered_metadata::RememberedMetadata;

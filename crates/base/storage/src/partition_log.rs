@@ -5,6 +5,7 @@
 mod accepted_loss;
 mod append;
 mod cleaning;
+mod compacted_prefix;
 mod durable_mark;
 mod gaps;
 mod import;
@@ -52,6 +53,7 @@ use gaps::Gaps;
 use journaling::Journaling;
 
 pub use append::{AppendContext, AppendError, AppendInfo, AppendOrigin};
+pub use compacted_prefix::CompactedPrefix;
 pub use recovery::{LogKind, OpenError, OpenState};
 pub use repair::{DamagedRange, PatchError, RepairNeed};
 pub use set_aside::SetAside;
@@ -274,6 +276,7 @@ impl PartitionLog {
             log_start: self.log_start,
             log_end: self.log_end,
             recent_from: Offset(i64::MAX),
+            cleaned_to: self.cleaned_to().unwrap_or(Offset::ZERO),
         }
     }
 

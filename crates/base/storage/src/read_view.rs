@@ -31,6 +31,8 @@ pub struct ReadView {
     pub(crate) log_end: Offset,
     /// Batches from this offset on have just been written to the last segment, and need no checksum verification.
     pub(crate) recent_from: Offset,
+    /// The segments are compacted below this offset.
+    pub cleaned_to: Offset,
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use dohle_client::ProducerRecord;
-use dohle_sim_nodes::{Cluster, MachineId, Partition, block_on, network, secs, simulate, sleep, wait_until};
+use dohle_sim_nodes::{Cluster, MachineId, Partition, block_on, millis, network, now, secs, simulate, sleep, wait_until};
 use dohle_storage::Disk;
 
 use crate::accepted_gaps::flip;
+use crate::assert_contains;
 
 const BEYOND_THE_HOLD: Duration = Duration::from_secs(8 * 24 * 60 * 60);
 const COPIED: &str = "It is copied again";
@@ -225,6 +226,74 @@ fn a_new_replica_copies_a_compacted_log_once() {
         assert_eq!(read_from_broker_4(&cluster, &log).len(), 19);
         assert!(!cluster.log(4).contains(COPIED));
     });
+}
+
+/// Broker 4 begins to copy 60 keys from broker 2, two per second. The key 30 is deleted, but broker 3 may not have applied that.
+fn with_slow_copy(is_broker_3_compacted: bool) -> (Cluster, Partition) {
+    let cluster = three_brokers();
+    for (id, key, value) in [
+        (3, "log.cleaner.enable", is_broker_3_compacted.to_string()),
+        (4, "replica.fetch.max.bytes", "300".into()),
+    ] {
+        cluster.stop(id);
+        cluster.configure(id, key, &value);
+        cluster.restart(id);
+    }
+    let log = compacted(&cluster, &[2, 3]);
+    (0..60).for_each(|key| put(&cluster, &log, &key.to_string(), Some(&"x".repeat(200))));
+    put(&cluster, &log, "30", None);
+    compact(&cluster, &log);
+    assert_eq!(entries(&log).len(), 59);
+    [2, 3].into_iter().for_each(|id| network::set_delay(id, 4, millis(250)));
+    log.start_move_to(&[2, 3, 4]);
+    (cluster, log)
+}
+
+fn wait_for_copy_of(cluster: &Cluster, log: &Partition, offset: i64) {
+    wait_until(&format!("broker 4 has offset {offset}"), || {
+        let last = log.files(4, ".log").pop().filter(|_| cluster.is_running(4));
+        last.and_then(|path| path.file_stem()?.to_str()?.parse().ok()) >= Some(offset)
+    });
+}
+
+#[test]
+fn a_copy_goes_on_after_elections_and_restarts() {
+    simulate(|| {
+        let (cluster, log) = with_slow_copy(true);
+        let began = now();
+        for (offset, id) in [(10, 2), (20, 3), (30, 4)] {
+            wait_for_copy_of(&cluster, &log, offset);
+            cluster.stop(id);
+            cluster.restart(id);
+        }
+        wait_for_copy_of(&cluster, &log, 40);
+        cluster.crash(4);
+        cluster.restart(4);
+        log.wait_for_isr(&[2, 3, 4]);
+        assert!(!cluster.log(4).contains(COPIED));
+        assert!(now() - began < secs(70), "{:?}", now() - began);
+        assert_eq!(read_from_broker_4(&cluster, &log).len(), 59);
+    });
+}
+
+#[test]
+fn only_the_records_from_a_leader_that_has_not_applied_a_tombstone_are_copied_again() {
+    for restarts in [false, true] {
+        simulate(move || {
+            let (cluster, log) = with_slow_copy(false);
+            wait_for_copy_of(&cluster, &log, 10);
+            cluster.stop(2);
+            cluster.restart(2);
+            wait_for_copy_of(&cluster, &log, 35);
+            if restarts {
+                cluster.crash(4);
+            }
+            cluster.stop(3);
+            cluster.restart_all();
+            assert_eq!(read_from_broker_4(&cluster, &log).len(), 59);
+            assert_contains(&cluster.log(4), &format!("{COPIED} from offset 1"));
+        });
+    }
 }
 
 #[test]

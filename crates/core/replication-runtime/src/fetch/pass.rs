@@ -688,7 +688,7 @@ impl FetchPass {
         }
         // A follower at the high watermark may be in sync, and must keep its log. The offset can be higher after an unclean election.
         if self.is_from_follower() && wanted.fetch_offset < view.high_watermark {
-            warn_of_removed_tombstones(&mut response, wanted.fetch_offset, replica.tombstone_offset());
+            warn_of_removed_tombstones(&mut response, wanted.fetch_offset, replica.tombstone_offset(), view.log.cleaned_to);
         }
         if wanted.pipelined.is_some() {
             pipeline::set_next_offset(&mut response, records.next_offset);

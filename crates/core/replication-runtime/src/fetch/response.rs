@@ -1,8 +1,8 @@
 //! Builds the parts of a Fetch response that hold no records.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
 use dohle_protocol::messages::fetch::{AbortedTransaction, EpochEndOffset, FetchResponse, PartitionData};
 use dohle_protocol::{ErrorCode, private_tags};
@@ -53,25 +53,36 @@ pub(crate) fn on_the_wire(aborted: AbortedTxn) -> AbortedTransaction {
     }
 }
 
-/// Tells a follower that it fetches below the tombstone offset, which its own metadata may not show yet.
-pub(crate) fn warn_of_removed_tombstones(response: &mut PartitionData, fetch_offset: Offset, tombstone_offset: Offset) {
+/// What a leader tells a follower that fetches below the tombstone offset, which the follower's own metadata may not show yet.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LeaderCompaction {
+    pub(crate) tombstone_offset: Offset,
+    /// The records have come from a log that is compacted below this offset.
+    pub(crate) cleaned_to: Offset,
+}
+
+pub(crate) fn warn_of_removed_tombstones(response: &mut PartitionData, fetch_offset: Offset, tombstone_offset: Offset, cleaned_to: Offset) {
     if fetch_offset < tombstone_offset {
-        let content = Bytes::copy_from_slice(&tombstone_offset.0.to_be_bytes());
+        let content = Bytes::from([tombstone_offset.0.to_be_bytes(), cleaned_to.0.to_be_bytes()].concat());
         response.unknown_tagged_fields.push(private_tags::TOMBSTONE_OFFSET, content);
     }
 }
 
 /// The partitions for which the leader has called [`warn_of_removed_tombstones`].
-pub(crate) fn partitions_below_tombstone_offset(response: &FetchResponse) -> BTreeSet<PartitionId> {
-    let is_below = |data: &&PartitionData| {
-        data.unknown_tagged_fields
-            .iter()
-            .any(|(tag, _)| tag == private_tags::TOMBSTONE_OFFSET)
-    };
-    let mut partitions = BTreeSet::new();
+pub(crate) fn partitions_below_tombstone_offset(response: &FetchResponse) -> BTreeMap<PartitionId, LeaderCompaction> {
+    let mut partitions = BTreeMap::new();
     for topic in &response.responses {
-        let below = topic.partitions.iter().filter(is_below);
-        partitions.extend(below.map(|data| (TopicId(topic.topic_id), PartitionIndex(data.partition_index))));
+        for data in &topic.partitions {
+            let mut fields = data.unknown_tagged_fields.iter();
+            if let Some((_, content)) = fields.find(|(tag, _)| *tag == private_tags::TOMBSTONE_OFFSET) {
+                let mut content = &content[..];
+                let compaction = LeaderCompaction {
+                    tombstone_offset: Offset(content.try_get_i64().unwrap_or(i64::MAX)),
+                    cleaned_to: Offset(content.try_get_i64().unwrap_or(0)),
+                };
+                partitions.insert((TopicId(topic.topic_id), PartitionIndex(data.partition_index)), compaction);
+            }
+        }
     }
     partitions
 }

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::storage::FetchedRecords;
 use super::{Effect, LocalReplica, Restart, State};
+use crate::fetch::response::LeaderCompaction;
 use crate::replication::fetcher_queues::{FetcherId, FetcherKind};
 
 #[derive(Debug)]
@@ -93,11 +94,20 @@ impl LocalReplica {
     }
 
     /// Handles a response that says that this log ends below the tombstone offset. Returns true if it must not be applied.
-    pub(crate) fn rejects_as_stale(&self, position: FetchPosition, now: Instant) -> bool {
+    pub(crate) fn rejects_as_stale(&self, position: FetchPosition, leader: LeaderCompaction, now: Instant) -> bool {
         let Ok(mut state) = self.lock() else { return false };
-        let is_current =
-            state.role().leader_epoch() == position.current_leader_epoch && state.storage.log.log_end_offset() == position.offset;
-        let is_stale = is_current && state.is_stale(now);
+        if state.role().leader_epoch() != position.current_leader_epoch {
+            return false;
+        }
+        let is_stale = match state.is_stale(leader, now) {
+            Ok(is_stale) => is_stale && state.storage.log.log_end_offset() == position.offset,
+            Err(error) => {
+                if !state.storage.location.directory.report(&error) {
+                    tracing::warn!("{}-{}: {error}", self.topic, self.partition.0);
+                }
+                return true;
+            }
+        };
         if is_stale && state.next_step_if_stale().is_none() {
             self.on_stale(&mut state);
         }

@@ -3,6 +3,7 @@
 //! 1. No replica removes one at or above the partition's *tombstone offset*, which the leader commits in the metadata.
 //! 2. While a replica is out of sync, all stay for [`limits::TOMBSTONE_HOLD_MAX`] longer, and the offset passes only those that are older.
 //! 3. A log that ends below the offset is *stale*: it may have records whose tombstones are gone. It is copied again.
+//! 4. Records from a log that was compacted up to the offset have no such tombstones. A copy keeps that [`CompactedPrefix`], whoever leads.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,14 +12,17 @@ use bytes::Bytes;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 use dohle_replication::FetcherStep;
-use dohle_service::system;
+use dohle_service::{bulk, system};
 use dohle_storage::cleaner::DeletedKeys;
-use dohle_storage::{DamagedSegment, Disk, LogError, TombstoneEnds, TombstoneHold};
+use dohle_storage::{CompactedPrefix, DamagedSegment, Disk, LogError, TombstoneEnds, TombstoneHold};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{LocalReplica, NextFetch, RepairSource, State};
+use crate::fetch::response::LeaderCompaction;
 use crate::limits;
+
+const END: Offset = Offset(i64::MAX);
 
 #[derive(Debug, Default)]
 pub(super) struct Tombstones {
@@ -27,8 +31,16 @@ pub(super) struct Tombstones {
     /// The tombstones that were applied to batches for another replica. Cached until the next cleaning round.
     pub(super) deleted_keys: Option<Arc<Mutex<DeletedKeys>>>,
     catch_up: CatchUp,
+    /// `None` until this replica has fetched below the tombstone offset.
+    prefix: Option<Prefix>,
     /// The folder with a replaced log, and the leader epoch of the copy. It is deleted if the new log catches up in that epoch.
     old_log: Option<(PathBuf, LeaderEpoch)>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Prefix {
+    known: CompactedPrefix,
+    stored: CompactedPrefix,
 }
 
 /// What a follower does if its log ends below the tombstone offset.
@@ -41,9 +53,9 @@ enum CatchUp {
     Stale(LeaderEpoch),
     /// The leader of this epoch has served its records intact, so the stale log can be discarded.
     Redundant(LeaderEpoch),
-    /// The follower goes on: all its records came from this leader since this time, and the leader holds their tombstones.
-    /// Another leader may have compacted further.
-    Copying(BrokerId, Instant),
+    /// The follower goes on: since this time its records have come from `leader`, which holds their tombstones. Another leader may have
+    /// compacted further. Records from before that time are safe while the tombstone offset is at most `safe_to`.
+    Copying { leader: BrokerId, since: Instant, safe_to: Offset },
 }
 
 impl State {
@@ -62,13 +74,53 @@ impl State {
     }
 
     /// Whether the log is stale, given that the leader has sent records from its end, which is below the tombstone offset.
-    pub(super) fn is_stale(&self, now: Instant) -> bool {
-        let is_copying = match self.tombstones.catch_up {
-            CatchUp::Copying(source, since) => source == self.role().leader_id() && now.duration_since(since) < limits::TOMBSTONE_HOLD_MAX,
-            _ => false,
-        };
+    /// If not, the compacted prefix is updated for those records. After an error they must not be appended.
+    pub(super) fn is_stale(&mut self, leader: LeaderCompaction, now: Instant) -> Result<bool, LogError> {
         // A tiered log is compacted in the store, which moves the local start of every replica.
-        !(is_copying || self.is_log_empty() || self.storage.log.config().tiered)
+        if self.storage.log.config().tiered {
+            return Ok(false);
+        }
+        let (needed, end, source) = (leader.tombstone_offset, self.storage.log.log_end_offset(), self.role().leader_id());
+        let is_copying = matches!(self.tombstones.catch_up, CatchUp::Copying { leader, since, safe_to }
+            if leader == source && now.duration_since(since) < limits::TOMBSTONE_HOLD_MAX && needed <= safe_to);
+        let mut prefix = match self.tombstones.prefix {
+            Some(prefix) => prefix,
+            None => self
+                .storage
+                .log
+                .read_compacted_prefix()
+                .map(|stored| Prefix { known: stored, stored })?,
+        };
+        let is_safe = self.is_log_empty() || (end <= prefix.known.end && needed <= prefix.known.cleaned_to);
+        if is_safe {
+            prefix.known = CompactedPrefix {
+                end: if leader.cleaned_to >= needed { END } else { end },
+                cleaned_to: needed,
+            };
+        }
+        if is_safe && !is_copying {
+            self.tombstones.catch_up = CatchUp::Copying {
+                leader: source,
+                since: now,
+                safe_to: needed,
+            };
+        }
+        self.store_prefix(prefix)?;
+        Ok(!is_safe && !is_copying)
+    }
+
+    fn store_prefix(&mut self, Prefix { known, stored }: Prefix) -> Result<(), LogError> {
+        let log = &self.storage.log;
+        let mut due = known;
+        if log.has_unsynced_truncation() {
+            // A power failure could bring the removed records back, so the stored prefix must not grow yet.
+            (due.end, due.cleaned_to) = (due.end.min(stored.end), due.cleaned_to.min(stored.cleaned_to));
+        }
+        if due != stored {
+            bulk::run(bulk::ITEMS_MIN, || log.write_compacted_prefix(due, stored))?;
+        }
+        self.tombstones.prefix = Some(Prefix { known, stored: due });
+        Ok(())
     }
 
     pub(super) fn is_log_empty(&self) -> bool {
@@ -77,7 +129,11 @@ impl State {
 
     /// Notes that an empty log has fetched its first records.
     pub(super) fn begin_copy(&mut self, now: Instant) {
-        self.tombstones.catch_up = CatchUp::Copying(self.role().leader_id(), now);
+        self.tombstones.catch_up = CatchUp::Copying {
+            leader: self.role().leader_id(),
+            since: now,
+            safe_to: END,
+        };
     }
 }
 
@@ -139,14 +195,22 @@ impl LocalReplica {
         }
     }
 
+    /// The end of the part of a stale log that need not be copied again, if there is one.
+    fn retained_end(&self, state: &State) -> Option<Offset> {
+        let (prefix, log) = (state.tombstones.prefix?.known, &state.storage.log);
+        let is_inside = log.log_start_offset() < prefix.end && prefix.end < log.log_end_offset();
+        (is_inside && prefix.cleaned_to >= self.tombstone_offset()).then_some(prefix.end)
+    }
+
     /// Stops fetching into a stale log. The next attempt to fetch hands it to the repairer.
     pub(super) fn on_stale(&self, state: &mut State) {
         tracing::warn!(
             "{}-{}: this replica ends at offset {}, and compaction may have removed later tombstones or transaction markers that it lacks. It \
-             is copied again",
+             is copied again from offset {}",
             self.topic,
             self.partition.0,
-            state.storage.log.log_end_offset()
+            state.storage.log.log_end_offset(),
+            self.retained_end(state).unwrap_or(state.storage.log.log_start_offset())
         );
         state.tombstones.catch_up = CatchUp::Stale(state.role().leader_epoch());
     }
@@ -187,19 +251,30 @@ impl LocalReplica {
             }
             state.tombstones.catch_up = match is_intact {
                 true => CatchUp::Redundant(source.epoch),
-                false => CatchUp::Copying(source.leader, Instant::now()),
+                false => CatchUp::Copying {
+                    leader: source.leader,
+                    since: Instant::now(),
+                    safe_to: END,
+                },
             };
         }
         self.queue_fetch(true);
     }
 
-    /// Empties a stale log that the fetcher for `leader` may replace. Returns `None` for any other log.
+    /// Truncates a stale log to its compacted prefix, if the fetcher for `leader` may replace it. Returns `None` for any other log.
     pub(crate) fn discard_stale_log(&self, leader: BrokerId) -> Option<FetcherStep> {
         let state = &mut *self.lock().ok()?;
         if state.role().leader_id() != leader || state.tombstones.catch_up != CatchUp::Redundant(state.role().leader_epoch()) {
             return None;
         }
-        let step = state.replica.discard_log(&mut state.storage);
+        let step = match self.retained_end(state) {
+            Some(end) => {
+                // The leader has accepted a fetch from the end of this log, and has all its records.
+                state.storage.set_aside.on_log_confirmed();
+                state.replica.discard_from(&mut state.storage, end)
+            }
+            None => state.replica.discard_log(&mut state.storage),
+        };
         if step == FetcherStep::Truncated {
             state.tombstones.catch_up = CatchUp::Unchecked;
             self.retry_cleaning();

@@ -483,8 +483,9 @@ impl Fetcher {
         let (mut truncated, mut out_of_range) = (Vec::new(), Vec::new());
         let below_tombstone_offset = partitions_below_tombstone_offset(&response);
         for (fetch, result) in self.session.on_response(response) {
+            let compaction = below_tombstone_offset.get(&key(&fetch.replica));
             match result {
-                _ if below_tombstone_offset.contains(&key(&fetch.replica)) && fetch.replica.rejects_as_stale(fetch.position, now) => {
+                _ if compaction.is_some_and(|it| fetch.replica.rejects_as_stale(fetch.position, *it, now)) => {
                     truncated.extend(self.apply(fetch, FetchResult::Failed, Bytes::new(), now));
                 }
                 SessionResult::Decided(result, records) => truncated.extend(self.apply(fetch, result, records, now)),

@@ -96,6 +96,15 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         self.truncate(log, Truncation::Corrupt)
     }
 
+    /// Removes the records from `offset` on, so that they are fetched again. The leader must have them. A leader keeps its log.
+    pub fn discard_from(&mut self, log: &mut impl ReplicaLog, offset: Offset) -> FetcherStep {
+        if self.is_leader() {
+            return FetcherStep::Ignore;
+        }
+        let high_watermark = offset;
+        self.truncate(log, Truncation::Diverged { offset, high_watermark })
+    }
+
     fn append_as_follower<L: ReplicaLog>(
         &mut self,
         log: &mut L,
