@@ -42,6 +42,9 @@ pub struct NodeQuestion {
     /// Asks for [`NodeReport::readiness`] alone, with a test of the connections to these brokers. Only nodes may ask.
     #[field(tag = 20)]
     pub readiness_with: Vec<i32>,
+    /// Asks for [`NodeReport::backlog_ms`] alone. Only nodes may ask.
+    #[field(tag = 21)]
+    pub with_backlog: bool,
     /// Asks for [`NodeReport::gaps`] alone. Only the first entry counts.
     #[field(tag = 30)]
     pub gaps_of: Vec<GapsRequest>,
@@ -111,6 +114,9 @@ pub struct NodeReport {
     /// One entry if [`NodeQuestion::readiness_with`] names a broker.
     #[field(tag = 20)]
     pub readiness: Vec<Readiness>,
+    /// About how long a stop would wait until followers have the records that the broker has acknowledged with `acks=1`.
+    #[field(tag = 21)]
+    pub backlog_ms: i64,
     /// One entry if [`NodeQuestion::gaps_of`] has one.
     #[field(tag = 30)]
     pub gaps: Vec<Gaps>,

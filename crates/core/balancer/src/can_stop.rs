@@ -1,4 +1,4 @@
-//! Finds the partitions that would reject writes with `acks=all` if a broker stopped now.
+//! Finds the partitions that would reject writes with `acks=all` if a broker stopped now, and a backlog that its stop would give up.
 //!
 //! The ISR alone is not enough: a dead broker stays in it until its session expires, and a follower that cannot reach its leader stays in
 //! it while the partition is idle. So a replica counts only if its broker has provided [`Evidence`] during the check.
@@ -13,6 +13,7 @@ use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 use dohle_protocol::messages::balancer::ProblemDescription;
 use dohle_protocol::node_report::Readiness;
 
+use crate::limits::STOP_BACKLOG_MS_MAX;
 use crate::moves::PartitionList;
 
 /// The readiness responses of the brokers that would keep running.
@@ -20,6 +21,8 @@ use crate::moves::PartitionList;
 pub struct Evidence {
     brokers: BTreeMap<BrokerId, Readiness>,
     unwritable: BTreeSet<(BrokerId, PartitionKey)>,
+    /// How long the followers of the stopping broker need for the records that it has acknowledged with `acks=1`.
+    pub backlog_ms: i64,
 }
 
 impl Evidence {
@@ -155,7 +158,21 @@ pub fn blockers(image: &ClusterImage, min_isr: impl Fn(&str) -> usize, stopping:
             cause != Cause::TooFewReplicas,
         )
     };
-    blocked.into_iter().map(problem).collect()
+    blocked
+        .into_iter()
+        .map(problem)
+        .chain(backlog(stopping, evidence.backlog_ms))
+        .collect()
+}
+
+fn backlog(stopping: BrokerId, backlog_ms: i64) -> Option<ProblemDescription> {
+    let why = match backlog_ms {
+        ..=STOP_BACKLOG_MS_MAX => return None,
+        i64::MAX => "make no progress in fetching them".to_owned(),
+        _ => format!("need about {} s to fetch them", backlog_ms / 1000),
+    };
+    let message = format!("Records that were acknowledged with acks=1 could be lost: the followers of broker {stopping} {why}.");
+    Some(ProblemDescription::new(message, true))
 }
 
 #[cfg(test)]

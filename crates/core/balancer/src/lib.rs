@@ -13,5 +13,6 @@ mod planner;
 
 pub use dohle_metadata::image::balancer::Reason;
 pub use driver::{DrainError, Driver, Orders, Preview, Progress, Situation, probed_by};
+pub use limits::STOP_HANDOVER_MS_MAX;
 pub use moves::{Move, Obstacle, Plan};
 pub use planner::plan;

@@ -122,3 +122,9 @@ pub(crate) const CAUSE_THRESHOLD_DIVISOR: i64 = 4;
 
 /// For this long after its start, a broker that is still catching up is not reported as slow.
 pub(crate) const CATCH_UP_GRACE_MS: i64 = 15 * 60_000;
+
+/// How long a stopping broker waits for followers that make progress. The packages allow a stop at least 60 s.
+pub const STOP_HANDOVER_MS_MAX: i64 = 50_000;
+
+/// `can-stop` refuses a backlog that takes longer than this. It leaves a margin, because the estimate is rough.
+pub(crate) const STOP_BACKLOG_MS_MAX: i64 = STOP_HANDOVER_MS_MAX / 2;

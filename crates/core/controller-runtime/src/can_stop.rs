@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::client::ControllerClient;
 use crate::limits::{CONTROLLER_RETRY, MAJORITY_ROUND_TRIPS};
 use crate::majority::{ask_leader, majority_timeout};
-pub use evidence::readiness;
+pub use evidence::{measuring_time, readiness};
 
 /// The reasons why the node cannot stop now; empty if it can. `unwritable` lists the replicas of this node that reject writes.
 pub async fn blockers(

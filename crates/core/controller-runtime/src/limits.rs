@@ -86,3 +86,6 @@ pub(crate) const MAINTENANCE_HANDOVER_WAIT: Duration = Duration::from_secs(5);
 /// How long the removal of a voter waits for a majority of the remaining ones to respond, and how often it checks.
 pub(crate) const VOTER_RESPONSE_WAIT_MAX: Duration = Duration::from_secs(5);
 pub(crate) const VOTER_RESPONSE_POLL: Duration = Duration::from_millis(50);
+
+/// How long a stopping broker waits for followers that make progress, which `can-stop` relies on.
+pub const STOP_HANDOVER_MAX: Duration = Duration::from_millis(dohle_balancer::STOP_HANDOVER_MS_MAX as u64);

@@ -21,6 +21,7 @@ pub struct MembershipTimeouts {
     /// How long to retry a registration that is rejected as a duplicate. By then the previous process's session has expired.
     pub id_taken_ms: i64,
     /// How long a stopping broker waits for its successors to catch up, before it asks to be replaced anyway.
+    /// [`Membership::extend_handover`] prolongs that.
     pub handover_ms: i64,
     /// The timeout of a controlled shutdown, after which the broker stops anyway. The time for hand-overs is not counted.
     pub shutdown_ms: i64,
@@ -115,6 +116,8 @@ struct Leaving {
     handover_end_ms: i64,
     end_ms: i64,
     last_contact_ms: i64,
+    /// Until this time the successors count as making progress.
+    extended_to_ms: i64,
     outcome: Option<ShutdownOutcome>,
 }
 
@@ -188,9 +191,18 @@ impl Membership {
                 handover_end_ms: now_ms + self.timeouts.handover_ms,
                 end_ms: now_ms + self.timeouts.shutdown_ms,
                 last_contact_ms: now_ms,
+                extended_to_ms: now_ms,
                 outcome: None,
             });
             self.next_ms = now_ms;
+        }
+    }
+
+    /// Lets a stop wait until `until_ms`, because the successors make progress. It outlasts a failover of the controller until then.
+    pub fn extend_handover(&mut self, until_ms: i64) {
+        if let Some(leaving) = &mut self.leaving {
+            leaving.handover_end_ms = leaving.handover_end_ms.max(until_ms);
+            leaving.extended_to_ms = until_ms;
         }
     }
 
@@ -218,7 +230,8 @@ impl Membership {
                 leaving.end_ms = now_ms.min(leaving.handover_end_ms) + self.timeouts.shutdown_ms;
             }
             let has_failed = self.disks.has_failed || self.are_workers_stalled;
-            let deadline_ms = leaving.end_ms.min(leaving.last_contact_ms + self.timeouts.silence_at_shutdown_ms);
+            let silence_end_ms = leaving.last_contact_ms + self.timeouts.silence_at_shutdown_ms;
+            let deadline_ms = leaving.end_ms.min(silence_end_ms.max(leaving.extended_to_ms));
             return match leaving.outcome.take() {
                 Some(outcome) => Effect::Stop(outcome),
                 None if now_ms >= deadline_ms => Effect::Stop(ShutdownOutcome::TimedOut),

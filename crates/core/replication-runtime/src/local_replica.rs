@@ -449,7 +449,7 @@ impl LocalReplica {
         }
         let sequence_wait_ms = state.role().sequence_wait_ms(context.sequence_wait_ms, clock::steady_ms());
         let (info, batch) = self.write(state, pending, context, sequence_wait_ms, effects)?;
-        let is_parked = state.replica.park_until_acknowledged(context.acks, info.last_offset + 1, ticket);
+        let is_parked = state.replica.park_produce(context.acks, info.last_offset + 1, ticket);
         Ok(Produced { info, is_parked, batch })
     }
 

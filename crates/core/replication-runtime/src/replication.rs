@@ -1,5 +1,6 @@
 //! Keeps replicas in sync: replica fetchers, ISR changes, throttles, repair, and reports to the controller.
 
+pub(crate) mod backlog;
 pub(crate) mod fenced_peers;
 pub mod fetcher;
 pub(crate) mod fetcher_queues;

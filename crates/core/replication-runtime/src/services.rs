@@ -1,7 +1,7 @@
 //! The queues, timers and metrics that all local replicas of a broker share.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
 use std::time::Duration;
 
 use dohle_node_config::ConnectionNumbers;

@@ -20,6 +20,7 @@ use crate::isr::{InSyncReplica, Isr, IsrProposal, IsrState, Purpose};
 use crate::limits::{TAKEOVER_MS, UNREAD_APPENDS_MAX};
 use crate::mutant::{Mutant, mutant_is};
 use handover::Handover;
+pub use handover::ReplicationProgress;
 
 /// The leader's state in one leader epoch. The high watermark is the lowest acknowledged offset in the maximal ISR, and never moves back.
 #[derive(Debug, Clone)]
@@ -48,6 +49,8 @@ pub struct Leader {
     /// The appends that the demoted follower lacks.
     backlog: Option<Box<Backlog>>,
     handover: Option<Handover>,
+    /// The end of the last batch with `acks=1`, also from earlier epochs of this leadership.
+    pub(crate) acks_one_end: Offset,
     /// Whether this broker is in controlled shutdown.
     is_stopping: bool,
     /// When the leader last checked for followers that have stopped making progress, and its log end offset at that time.
@@ -87,6 +90,7 @@ impl Leader {
             demoted: None,
             backlog: None,
             handover: None,
+            acks_one_end: Offset::ZERO,
             is_stopping: false,
             stall_check: (now_ms, Offset::ZERO),
             ack_timer: AckTimer::default(),

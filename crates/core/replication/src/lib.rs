@@ -49,7 +49,7 @@ pub use follower_fetch::{FetchMode, FetchPosition, FetchResult, FetchToken, Foll
 pub use follower_session::{FollowerSession, PartitionId, PendingFetch, SessionResult};
 pub use integrity::{Condition, Consequences, Integrity, LogExtent, LostEnd, RecoveryStep, Reliance};
 pub use isr::{InSyncReplica, IsrProposal, IsrState, Purpose};
-pub use leader::Leader;
+pub use leader::{Leader, ReplicationProgress};
 pub use partition::Partition;
 pub use partition_view::{Isolation, PartitionOffsets, PartitionView};
 pub use recheck::recheck_interval_ms;

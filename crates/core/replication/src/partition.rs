@@ -181,7 +181,10 @@ impl<P, F: ParkedFetch> Partition<P, F> {
     fn begin_epoch(&mut self, assignment: &Assignment, log: LogEnd, now_ms: i64, effects: &mut Vec<Effect<P, F>>) {
         self.high_watermark = self.high_watermark();
         if assignment.leader == self.me {
-            let leader = Leader::new(self.me, assignment, self.rules, self.demoted, self.high_watermark, log, now_ms);
+            let mut leader = Leader::new(self.me, assignment, self.rules, self.demoted, self.high_watermark, log, now_ms);
+            if let Role::Leader(before) = &self.role {
+                leader.acks_one_end = before.acks_one_end;
+            }
             if leader.high_watermark() > self.high_watermark {
                 // The new leader is the only in-sync replica, so its whole log is now committed.
                 // Wake the consumer fetches that were parked while it was a follower.
@@ -437,6 +440,13 @@ impl<P, F: ParkedFetch> Partition<P, F> {
         match &self.role {
             Role::Leader(leader) => leader.is_acknowledged(acks, end),
             Role::Follower(_) | Role::Unassigned => false,
+        }
+    }
+
+    /// Notes that a producer with `acks=1` has written up to `end`.
+    pub(crate) fn on_acks_one(&mut self, end: Offset) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.acks_one_end = leader.acks_one_end.max(end);
         }
     }
 

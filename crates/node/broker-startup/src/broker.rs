@@ -451,17 +451,19 @@ impl Broker {
     }
 
     /// Finishes the requests in flight, closes the logs, and marks the shutdown as clean in the log directories.
-    pub fn shutdown(self) -> BoxFuture<'static, ()> {
+    /// Returns how many records, acknowledged with `acks=1`, the next leaders may lack.
+    pub fn shutdown(self) -> BoxFuture<'static, i64> {
         Box::pin(self.end())
     }
 
-    async fn end(mut self) {
+    async fn end(mut self) -> i64 {
+        let mut given_up = 0;
         self.zookeeper.end().await;
         let is_alone = self.state.controller.is_alone();
         if let Some(member) = self.member.as_mut().filter(|_| !is_alone) {
             tokio::join!(self.state.backups.finish(), self.state.tier.finish());
             // Controlled shutdown: leadership moves while clients are still served.
-            member.leave().await;
+            given_up = member.leave().await;
         }
         // Close the coordinators first, so that members with a pending JoinGroup look for another one instead of waiting.
         self.state.groups.shards.close();
@@ -501,6 +503,7 @@ impl Broker {
         if let Err(error) = closed {
             tracing::error!(%error, "failed to close the logs");
         }
+        given_up
     }
 
     fn assemble(state: Arc<BrokerState>, control: ControlRuntime) -> Broker {

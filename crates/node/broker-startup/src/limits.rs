@@ -27,10 +27,12 @@ pub(crate) const REGISTRATION_GRACE: Duration = Duration::from_secs(5);
 /// The heartbeat interval of a broker that is starting or shutting down.
 pub(crate) const MEMBERSHIP_POLL: Duration = Duration::from_millis(50);
 
-/// How long a stopping broker waits for its successors to catch up.
-pub(crate) const SHUTDOWN_HANDOVER_MAX: Duration = Duration::from_secs(10);
+/// How long a stopping broker waits for followers that make no progress, and how often it checks during a hand-over.
+/// [`dohle_controller_runtime::limits::STOP_HANDOVER_MAX`] limits the whole wait.
+pub(crate) const HANDOVER_STALL_MAX: Duration = Duration::from_secs(10);
+pub(crate) const HANDOVER_POLL: Duration = Duration::from_millis(250);
 
-/// How long a broker that stops as a leader waits for followers that make no progress, and how often it checks.
+/// How long a broker that stops as a leader waits for such followers if they lack no acknowledged record, and how often it checks.
 pub(crate) const LAST_FETCH_STALL_MAX: Duration = Duration::from_secs(2);
 pub(crate) const LAST_FETCH_POLL: Duration = Duration::from_millis(50);
 

@@ -7,9 +7,10 @@ mod reports;
 
 use std::future;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use dohle_controller_runtime::limits::{CONTROLLER_RETRY, CONTROLLER_TIMEOUT_DEFAULT};
+use dohle_controller_runtime::limits::{CONTROLLER_RETRY, CONTROLLER_TIMEOUT_DEFAULT, STOP_HANDOVER_MAX};
 use dohle_controller_runtime::{ControllerClient, NodeConnections, voters, wait_for_change};
 use dohle_metadata::controller::schemas_topic::SCHEMA_REGISTRY_FEATURE;
 use dohle_metadata::controller::{Refusal, broker_files, handover, supported_broker_features};
@@ -95,6 +96,8 @@ pub(crate) struct Member {
     incarnation_id: Uuid,
     ready: CancellationToken,
     leaving: CancellationToken,
+    /// Until when a stop waits for its successors, because they make progress.
+    handover_end_ms: watch::Sender<i64>,
     status: watch::Receiver<MemberStatus>,
     task: AbortOnDropHandle<()>,
     /// The heartbeat connection. It stays open for the life of the node: when it closes, the controller suspects that the process has died.
@@ -114,6 +117,7 @@ impl Member {
     ) -> Result<Member, RegistrationError> {
         let (ready, leaving) = (CancellationToken::new(), CancellationToken::new());
         let (sender, mut status) = watch::channel(MemberStatus::default());
+        let handover_end_ms = watch::Sender::new(i64::MIN);
         let incarnation_id = registration_info.incarnation_id;
         let me = node.services.me;
         let link = NodeConnections::new(me.0, node.config.outgoing.to_controllers.clone());
@@ -129,6 +133,7 @@ impl Member {
             registration_info,
             ready: ready.clone(),
             leaving: leaving.clone(),
+            handover_end_ms: handover_end_ms.subscribe(),
             status: sender,
             has_abandoned_handovers: false,
         };
@@ -140,6 +145,7 @@ impl Member {
             incarnation_id,
             ready,
             leaving,
+            handover_end_ms,
             status,
             task,
             _link: link,
@@ -183,12 +189,19 @@ impl Member {
         }
     }
 
-    /// Controlled shutdown: returns when leadership has moved, or when the controller does not respond in time.
-    pub(crate) async fn leave(&mut self) {
+    /// Controlled shutdown: returns when leadership has moved, or when the followers or the controller do not respond in time.
+    /// Returns how many records, acknowledged with `acks=1`, the next leaders may lack.
+    pub(crate) async fn leave(&mut self) -> i64 {
+        let given_up = &self.node.services.given_up_records;
+        given_up.store(0, Ordering::Relaxed);
+        let deadline = Instant::now() + STOP_HANDOVER_MAX;
         self.leaving.cancel();
-        // A panic has been logged already, and must not prevent the shutdown.
-        let _ = (&mut self.task).await;
-        last_fetches::wait(&self.node).await;
+        tokio::select! {
+            // A panic has been logged already, and must not prevent the shutdown.
+            _ = &mut self.task => {}
+            () = last_fetches::extend_handovers(&self.node, deadline, &self.handover_end_ms) => {}
+        }
+        last_fetches::wait(&self.node, deadline).await + given_up.load(Ordering::Relaxed)
     }
 
     /// Returns when another process has registered with this broker's id. The metadata identify brokers only by id, so both processes would
@@ -224,7 +237,7 @@ fn timeouts(config: &NodeConfig) -> MembershipTimeouts {
         heartbeat_interval_ms: ms(config.broker_heartbeat_interval()),
         poll_ms: ms(limits::MEMBERSHIP_POLL),
         id_taken_ms: ms(config.broker_session_timeout() + limits::REGISTRATION_GRACE),
-        handover_ms: ms(limits::SHUTDOWN_HANDOVER_MAX),
+        handover_ms: ms(limits::HANDOVER_STALL_MAX),
         shutdown_ms: ms(limits::CONTROLLED_SHUTDOWN_MIN.max(limits::CONTROLLED_SHUTDOWN_ROUND_TRIPS * round_trip)),
         // One round trip to the controller, and one for its commit.
         silence_at_shutdown_ms: ms(limits::CONTROLLER_SILENCE_AT_SHUTDOWN_MIN.max(2 * round_trip)),
@@ -245,6 +258,7 @@ struct Task {
     versions: watch::Receiver<MetadataVersion>,
     ready: CancellationToken,
     leaving: CancellationToken,
+    handover_end_ms: watch::Receiver<i64>,
     status: watch::Sender<MemberStatus>,
     has_abandoned_handovers: bool,
 }
@@ -261,6 +275,7 @@ impl Task {
             }
             if is_leaving {
                 self.machine.leave(steady_ms());
+                self.machine.extend_handover(*self.handover_end_ms.borrow());
             }
             self.machine.on_disks(self.disks());
             self.machine.on_workers(self.workers.are_stalled());

@@ -126,6 +126,11 @@ enum MainError {
     Quorum(String),
     #[error("this node exits because another process has registered as broker {0}: each needs a node.id of its own")]
     Superseded(i32),
+    #[error(
+        "this node has stopped before its followers had caught up, so up to {0} records that were acknowledged with acks=1 may be lost. Its \
+         log names the partitions"
+    )]
+    GivenUp(i64),
 }
 
 /// A service that is embedded in the broker's process. It starts after the client listeners, and stops before them.
@@ -358,9 +363,9 @@ async fn serve(
     stop.exit_on_next();
     drop(ready_file);
     companion.shutdown().await;
-    broker.shutdown().await;
+    let given_up = broker.shutdown().await;
     tracing::info!("stopped");
-    Ok(())
+    if given_up > 0 { Err(MainError::GivenUp(given_up)) } else { Ok(()) }
 }
 
 /// Waits until brokers of a different cluster register in the same ZooKeeper, and returns that error. Without `guard` it returns `None`.

@@ -1,5 +1,6 @@
 //! No planned change of leader loses a record that was acknowledged with `acks=1`, or pauses writes for long.
 
+mod backlog;
 mod writer;
 
 use std::collections::BTreeMap;
@@ -16,7 +17,7 @@ use writer::Writer;
 
 /// The bounds that docs/concepts/durability.md states.
 const PAUSE_MAX: Duration = secs(5);
-const STOP_HANDOVER_MAX: Duration = secs(10);
+const STOP_STALL_MAX: Duration = secs(10);
 
 const BROKERS: [MachineId; 3] = [2, 3, 4];
 
@@ -251,10 +252,11 @@ fn a_stop_goes_on_after_its_time_limit_and_logs_what_it_gave_up() {
         sleep(secs(1));
         let began = now();
         cluster.stop(2);
-        assert!((STOP_HANDOVER_MAX..STOP_HANDOVER_MAX + PAUSE_MAX).contains(&(now() - began)));
-        assert!(writer.stop() < STOP_HANDOVER_MAX + secs(1));
+        assert!((STOP_STALL_MAX..STOP_STALL_MAX + PAUSE_MAX).contains(&(now() - began)));
+        assert!(writer.stop() < STOP_STALL_MAX + secs(1));
         let log = cluster.log(2);
         assert_contains(&log, "stopping without finishing the hand-over");
+        assert_contains(&log, backlog::FAILS);
         let (_, count) = log
             .split_once("t-0: the hand-over did not finish; broker 3 leads, and may lack up to ")
             .expect(&log);
@@ -303,7 +305,7 @@ fn a_stopping_leader_whose_disk_hangs_is_replaced_within_the_time_limit() {
         cluster.hang_log_dir(2, 1, 0);
         sleep(secs(1));
         cluster.inject(2, NodeFault::Shutdown, secs(100));
-        sleep(STOP_HANDOVER_MAX + secs(1));
+        sleep(STOP_STALL_MAX + secs(1));
         assert_ne!(partition.leader(), 2);
         writer.stop();
         assert_eq!(writer.lost(), [0; 0]);

@@ -1,4 +1,4 @@
-//! Asks the brokers that would remain whether they can acknowledge writes, and responds to that question.
+//! Asks the brokers that would remain whether they can acknowledge writes, and the stopping one for its backlog. Also responds.
 //!
 //! Every connection is new, as it would be after a change of leader: an old one outlasts a wrong address or password.
 
@@ -17,9 +17,14 @@ use crate::client::ControllerClient;
 use crate::majority::{majority_timeout, reaches_majority};
 use crate::peers::NodeConnections;
 
-/// How long a broker has for its response. It spends at most half of that on its own connections.
+/// How long a broker has for its response.
 fn response_timeout(controller: &ControllerClient) -> Duration {
     majority_timeout(controller.config.quorum_request_timeout())
+}
+
+/// How long a broker may test its connections, or watch its followers, before it responds.
+pub fn measuring_time(controller: &ControllerClient) -> Duration {
+    response_timeout(controller) / 2
 }
 
 pub(super) async fn collect(
@@ -34,39 +39,54 @@ pub(super) async fn collect(
         requests.push(Box::pin(async move {
             let response = match id.0 == controller.config.node_id {
                 true => readiness(controller, image.broker(id)?.epoch, &peers, unwritable.clone()).await,
-                false => timeout(response_timeout(controller), ask(controller, image, id, peers))
-                    .await
-                    .ok()??,
+                false => {
+                    let question = NodeQuestion {
+                        readiness_with: peers,
+                        ..NodeQuestion::default()
+                    };
+                    ask(controller, image, id, question).await?.readiness.pop()?
+                }
             };
             Some((id, response))
         }));
     }
+    // A broker that shares no ISR has nobody to hand over to.
+    let has_peers = !requests.is_empty();
+    let backlog = async {
+        let question = NodeQuestion {
+            with_backlog: true,
+            ..NodeQuestion::default()
+        };
+        Some(
+            Box::pin(ask(controller, image, has_peers.then_some(stopping)?, question))
+                .await?
+                .backlog_ms,
+        )
+    };
+    let (responses, backlog_ms) = tokio::join!(join_all(requests), backlog);
     let mut evidence = Evidence::default();
-    for (id, response) in join_all(requests).await.into_iter().flatten() {
+    evidence.backlog_ms = backlog_ms.unwrap_or(0);
+    for (id, response) in responses.into_iter().flatten() {
         evidence.add(id, response);
     }
     evidence
 }
 
-async fn ask(controller: &ControllerClient, image: &ClusterImage, id: BrokerId, peers: Vec<i32>) -> Option<Readiness> {
-    let query = NodeQuestion {
-        readiness_with: peers,
-        ..NodeQuestion::default()
-    };
+async fn ask(controller: &ControllerClient, image: &ClusterImage, id: BrokerId, question: NodeQuestion) -> Option<NodeReport> {
     let mut request = DescribeLogDirsRequest {
         topics: Some(Vec::new()),
         ..DescribeLogDirsRequest::default()
     };
-    attach(&query, &mut request.unknown_tagged_fields).ok()?;
-    let response = connect(controller, image, id).await?.call(&request).await.ok()?;
-    let report = attached::<NodeReport>(&response.unknown_tagged_fields).ok()?;
-    report?.readiness.pop()
+    attach(&question, &mut request.unknown_tagged_fields).ok()?;
+    let call = async { connect(controller, image, id).await?.call(&request).await.ok() };
+    let response = timeout(response_timeout(controller), call).await.ok()??;
+    attached::<NodeReport>(&response.unknown_tagged_fields).ok()?
 }
 
 /// Tests this broker's connections to the active controller and to `peers`.
 pub async fn readiness(controller: &ControllerClient, broker_epoch: i64, peers: &[i32], unwritable: Vec<UnwritableReplica>) -> Readiness {
     let image = &*controller.quorum.image();
-    let limit = response_timeout(controller) / 2;
+    let limit = measuring_time(controller);
     let mut ids = Vec::from_iter(image.brokers().iter().map(|broker| broker.id));
     ids.retain(|id| id.0 != controller.config.node_id && peers.contains(&id.0));
     let attempts = Vec::from_iter(ids.iter().map(|id| timeout(limit, connect(controller, image, *id))));

@@ -64,7 +64,7 @@ macro_rules! needs_cluster_operation {
 impl Authorize for DescribeLogDirsRequest {
     fn authorize(&mut self, authorizer: &ClientAuthorizer<'_>) -> AuthorizationOutcome<DescribeLogDirsResponse> {
         let is_allowed = match attached::<NodeQuestion>(&self.unknown_tagged_fields) {
-            Ok(Some(node_request)) if !node_request.readiness_with.is_empty() => authorizer.is_node(),
+            Ok(Some(node_request)) if !node_request.readiness_with.is_empty() || node_request.with_backlog => authorizer.is_node(),
             Ok(Some(node_request)) if !node_request.intact_batches_of.is_empty() => authorizer.is_node(),
             Ok(Some(node_request)) if node_request.local_starts_of.is_some() => authorizer.is_node(),
             Ok(Some(node_request)) if node_request.flush_step != 0 => authorizer.may_cluster(Alter),

@@ -1,12 +1,13 @@
 //! The leader's periodic ISR maintenance, and the controller's responses to it.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
-use dohle_replication::{Acks, Assignment, IsrProposal, IsrState};
+use dohle_replication::{Acks, Assignment, IsrProposal, IsrState, ReplicationProgress};
 
-use super::{LocalReplica, State};
+use super::{LocalReplica, State, complete};
 use crate::produce::ack_ticket::AckTicket;
 use crate::replication::isr_sender::Scanned;
 
@@ -74,28 +75,38 @@ impl LocalReplica {
         self.services.was_recently_demoted(id)
     }
 
-    /// The log end offset, and the lowest offset that an in-sync follower has confirmed. `None` unless this replica leads such followers.
-    pub fn replication_progress(&self) -> Option<(Offset, Offset)> {
-        let state = self.lock().ok()?;
-        let leader = state.role().leader(LeaderEpoch::NONE).ok()?;
-        let followers = leader.in_sync_replicas().iter().filter(|id| **id != self.services.me);
-        let confirmed = followers.map(|id| leader.confirmed_by(*id)).min()?;
-        Some((state.storage.log.log_end_offset(), confirmed))
+    /// Fails the writes that wait for their acknowledgement with NOT_LEADER_OR_FOLLOWER.
+    pub fn redirect_waiting_writes(&self) {
+        let effects = self.lock().map(|mut state| state.replica.redirect_parked_produces());
+        effects.into_iter().flatten().for_each(complete);
     }
 
-    /// Logs the records that are given up, if `assignment` replaces this leader before its successor has caught up.
+    /// `None` unless this replica leads.
+    pub fn replication_progress(&self) -> Option<ReplicationProgress> {
+        Some(self.lock().ok()?.role().leader(LeaderEpoch::NONE).ok()?.progress())
+    }
+
+    /// Whether a crash of the machine can take no acknowledged record from this replica.
+    pub fn always_syncs(&self) -> bool {
+        self.lock()
+            .is_ok_and(|state| state.storage.settings.always_syncs(state.replica.replica_count()))
+    }
+
+    /// Logs and counts the records that are given up, if `assignment` replaces this leader before its successor has caught up.
     pub(super) fn warn_of_unfinished_handover(&self, state: &State, assignment: &Assignment) {
         let Ok(leader) = state.role().leader(LeaderEpoch::NONE) else {
             return;
         };
         let next = assignment.leader;
         let is_replaced = assignment.leader_epoch > state.role().leader_epoch() && next != self.services.me && !next.is_none();
-        if is_replaced && leader.is_handing_over() && leader.records_missing_on(next) > 0 {
+        let records = leader.records_missing_on(next);
+        if is_replaced && (leader.is_handing_over() || self.services.is_closing()) && records > 0 {
+            self.services.given_up_records.fetch_add(records, Ordering::Relaxed);
             tracing::warn!(
-                "{}-{}: the hand-over did not finish; broker {next} leads, and may lack up to {} records that were acknowledged with acks=1",
+                "{}-{}: the hand-over did not finish; broker {next} leads, and may lack up to {records} records that were acknowledged with \
+                 acks=1",
                 self.topic,
-                self.partition.0,
-                leader.records_missing_on(next)
+                self.partition.0
             );
         }
     }

@@ -42,6 +42,25 @@ enum Stage {
     Resigning { paused_ms: i64 },
 }
 
+/// How far the followers that may succeed a leader have got.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReplicationProgress {
+    pub log_end: Offset,
+    /// The end of the records that have been acknowledged with `acks=1`.
+    pub acks_one_end: Offset,
+    /// During a hand-over, the offset that the successor has to reach.
+    pub handover_end: Option<Offset>,
+    /// The offsets that the in-sync followers and the successor have confirmed.
+    pub confirmed: Vec<Offset>,
+}
+
+impl ReplicationProgress {
+    /// For each follower, how many records below `end` it has not confirmed.
+    pub fn missing_below(&self, end: Offset) -> impl Iterator<Item = i64> {
+        self.confirmed.iter().map(move |confirmed| (end - *confirmed).max(0))
+    }
+}
+
 impl Leader {
     pub fn is_handing_over(&self) -> bool {
         self.handover.is_some()
@@ -56,13 +75,24 @@ impl Leader {
         })
     }
 
-    /// How many records that may have been acknowledged the follower `id` has not confirmed.
+    /// How many records the follower `id` has not confirmed, up to the last one that was acknowledged with `acks=1`.
     pub fn records_missing_on(&self, id: BrokerId) -> i64 {
-        (self.acknowledged_end() - self.confirmed_by(id)).max(0)
+        (self.acknowledged_end().min(self.acks_one_end) - self.confirmed_by(id)).max(0)
+    }
+
+    pub fn progress(&self) -> ReplicationProgress {
+        let may_succeed = |id: &BrokerId| self.isr.committed().contains(id) || self.handover.is_some_and(|it| it.successor == *id);
+        let followers = self.followers.iter().map(|follower| follower.id).filter(may_succeed);
+        ReplicationProgress {
+            log_end: self.log.written,
+            acks_one_end: self.acknowledged_end().min(self.acks_one_end),
+            handover_end: self.handover.map(|_| self.acknowledged_end()),
+            confirmed: followers.map(|id| self.confirmed_by(id)).collect(),
+        }
     }
 
     /// The offset up to which the in-sync follower `id` is known to have the log.
-    pub fn confirmed_by(&self, id: BrokerId) -> Offset {
+    fn confirmed_by(&self, id: BrokerId) -> Offset {
         self.end_of(id).unwrap_or(self.high_watermark)
     }
 

@@ -80,6 +80,20 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         is_parked
     }
 
+    /// Like [`Replica::park_until_acknowledged`], for the batch that a producer has just sent.
+    #[inline]
+    pub fn park_produce(&mut self, acks: Acks, end: Offset, ticket: impl FnOnce() -> P) -> bool {
+        if acks == Acks::Leader {
+            self.role.on_acks_one(end);
+        }
+        self.park_until_acknowledged(acks, end, ticket)
+    }
+
+    /// Fails the parked Produce responses, because another broker probably leads by now. Their records may still be committed.
+    pub fn redirect_parked_produces(&mut self) -> Vec<Effect<P, F>> {
+        self.role.fail_produces(ErrorCode::NotLeaderOrFollower)
+    }
+
     /// Parks the response to a batch that [`Leader::is_paused`] has rejected. It fails with NOT_LEADER_OR_FOLLOWER when the pause ends.
     pub fn park_while_paused(&mut self, ticket: impl FnOnce() -> P) {
         self.role.park_while_paused(ticket);

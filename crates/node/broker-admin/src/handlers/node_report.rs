@@ -25,6 +25,11 @@ pub(super) async fn build(broker: &BrokerState, ctx: &RequestContext, request: &
         report.readiness.push(Box::pin(readiness).await);
         return report;
     }
+    if request.with_backlog {
+        let time = Box::pin(broker.replica_node.backlog_time(can_stop::measuring_time(&broker.controller))).await;
+        report.backlog_ms = i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
+        return report;
+    }
     if !request.intact_batches_of.is_empty() || !request.gaps_of.is_empty() {
         return Box::pin(of_lost_records(broker, ctx, request)).await;
     }

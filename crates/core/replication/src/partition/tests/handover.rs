@@ -121,6 +121,7 @@ fn records_that_were_acknowledged_during_a_stall_are_awaited_too() {
     let (mut partition, _) = begin(60);
     let _ = partition.on_tick(HANDOVER_STALL_MS);
     let _ = partition.on_append(Offset(110), 1);
+    partition.on_acks_one(Offset(110));
     assert_eq!(serve(&mut partition, fetch(2, 100), HANDOVER_STALL_MS), []);
     assert_eq!(partition.leader(LeaderEpoch::NONE).unwrap().records_missing_on(BrokerId(2)), 10);
     assert_eq!(next_leader(&serve(&mut partition, fetch(2, 110), HANDOVER_STALL_MS)), Some(2));
