@@ -51,6 +51,9 @@ pub struct TransactionLogValue {
     pub owner_producer_id: i64,
     #[field(versions = "1+", tag = 10001, default = -1, ignorable)]
     pub owner_producer_epoch: i16,
+    /// The log may have lost later epochs of this producer id. Not Kafka's either.
+    #[field(versions = "1+", tag = 10002, ignorable)]
+    pub may_lack_epochs: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -14,7 +14,7 @@ use dohle_node_config::memory;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::Offset;
 use dohle_protocol::messages::offset_commit::OffsetCommitRequest;
-use dohle_replication_runtime::{MarkerError, ProduceError, ReplicaNode, TransactionEnd, TransactionalCommitter};
+use dohle_replication_runtime::{LocalReplica, MarkerError, ProduceError, ReplicaNode, TransactionEnd, TransactionalCommitter};
 use dohle_service::clock;
 use parking_lot::Mutex;
 
@@ -60,7 +60,7 @@ impl fmt::Debug for GroupEnvironment {
 }
 
 impl Environment<GroupShard> for GroupEnvironment {
-    fn config(&self) -> GroupConfig {
+    fn config(&self, _: &LocalReplica) -> GroupConfig {
         group_config(&self.node.settings.load(), self.cluster.lock().clone())
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use dohle_coordinator::Machine;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
+use dohle_replication_runtime::LocalReplica;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -25,8 +26,8 @@ pub(super) struct ShardId {
 
 /// The callbacks that differ between the group coordinator and the transaction coordinator.
 pub(super) trait Environment<M: Machine>: fmt::Debug + Send + Sync {
-    /// The configuration for a state machine that is about to be loaded.
-    fn config(&self) -> M::Config;
+    /// The configuration for a state machine that is about to be loaded from `replica`.
+    fn config(&self, replica: &LocalReplica) -> M::Config;
 
     /// How many bytes of its log are read at a time.
     fn load_chunk_bytes(&self) -> usize;

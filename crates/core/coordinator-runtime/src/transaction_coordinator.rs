@@ -12,7 +12,7 @@ use dohle_network::RequestContext;
 use dohle_node_config::config::Settings;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, Offset, PartitionIndex};
-use dohle_replication_runtime::ReplicaNode;
+use dohle_replication_runtime::{LocalReplica, ReplicaNode};
 use dohle_service::clock;
 use parking_lot::Mutex;
 
@@ -71,8 +71,9 @@ impl TransactionEnvironment {
 }
 
 impl Environment<TxnShard> for TransactionEnvironment {
-    fn config(&self) -> TxnConfig {
+    fn config(&self, replica: &LocalReplica) -> TxnConfig {
         TxnConfig {
+            complete_from: complete_from(&self.node.quorum.image(), replica).unwrap_or(Offset::ZERO),
             newest_connection: self.node.services.connections.newest(),
             ..transaction_config(&self.node.settings.load())
         }
@@ -180,6 +181,19 @@ impl TransactionCoordinator {
         let mut topics = partitions.by_topic();
         topics.all(|(topic, indexes)| indexes.iter().all(|index| exists(topic, *index)))
     }
+}
+
+/// The offset at which the log went on after the last election that may have lost records.
+fn complete_from(image: &ClusterImage, replica: &LocalReplica) -> Option<Offset> {
+    let partition = image.partition(&replica.topic, replica.partition)?;
+    // The election of a sole replica always counts as clean.
+    let may_have_lost_its_end = partition.replicas.len() == 1 && !replica.always_syncs();
+    let epoch = partition.leader_epoch.0 - if may_have_lost_its_end { 0 } else { partition.clean_epochs };
+    let start = replica.inspect(|log| {
+        let first = log.epochs().entries().iter().find(|start| start.epoch.0 >= epoch);
+        first.map_or(log.log_end_offset(), |start| start.start_offset)
+    });
+    start.ok()
 }
 
 fn transaction_config(settings: &Settings) -> TxnConfig {

@@ -98,7 +98,7 @@ impl<M: Machine> Shard<M> {
             environment: &*self.services.environment,
             stop: &self.services.stop,
             machine: M::for_log(
-                self.services.environment.config(),
+                self.services.environment.config(&self.replica),
                 self.batch_bytes_max().saturating_sub(limits::SHARD_BATCH_OVERHEAD_BYTES),
             ),
         };

@@ -53,7 +53,7 @@ fn lead(replica: &Arc<LocalReplica>, epoch: i32) {
 struct Uncounted;
 
 impl Environment<GroupShard> for Uncounted {
-    fn config(&self) -> GroupConfig {
+    fn config(&self, _: &LocalReplica) -> GroupConfig {
         GroupConfig::default()
     }
 

@@ -12,7 +12,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_metadata::topic_name;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
-use dohle_replication_runtime::ReplicaNode;
+use dohle_replication_runtime::{LocalReplica, ReplicaNode};
 use dohle_service::system;
 use futures_util::future::join_all;
 use prometheus_client::registry::Registry;
@@ -49,7 +49,7 @@ impl fmt::Debug for ShareEnvironment {
 }
 
 impl Environment<StateShard> for ShareEnvironment {
-    fn config(&self) -> StateConfig {
+    fn config(&self, _: &LocalReplica) -> StateConfig {
         let settings = self.node.settings.load();
         let share = &settings.group_protocols.share;
         StateConfig {

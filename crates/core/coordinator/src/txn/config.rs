@@ -1,5 +1,7 @@
 //! The transaction coordinator's configuration.
 
+use dohle_protocol::id::Offset;
+
 use crate::differences::Differences;
 
 /// The transaction coordinator's settings. Each field is named after its key in Kafka's configuration, where there is one.
@@ -14,6 +16,8 @@ pub struct TxnConfig {
     pub differences: Differences,
     /// The number of the newest connection when the shard was loaded. Connections up to it may have sent requests that the shard never saw.
     pub newest_connection: u64,
+    /// The log may have lost records that followed those below this offset, as after a power failure of all its replicas.
+    pub complete_from: Offset,
     /// `transactional.id.max.per.partition`: at this count the oldest finished ids are evicted.
     pub ids_max: usize,
     /// The maximum size of a record, which limits the number of partitions in a transaction.
@@ -28,6 +32,7 @@ impl Default for TxnConfig {
             id_expiration_check_interval_ms: 3_600_000,
             differences: Differences::default(),
             newest_connection: 0,
+            complete_from: Offset::ZERO,
             ids_max: 500_000,
             record_bytes_max: 1_048_588,
         }

@@ -10,7 +10,7 @@ pub(crate) const CLIENT_EPOCH_MAX: i16 = i16::MAX - 1;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) current: Producer,
-    /// The previous producer id, if its epochs were exhausted.
+    /// The previous producer id, if its epochs were exhausted, or some may have been lost.
     pub(crate) previous_id: ProducerId,
     /// The id and epoch that the current producer got when it took over the transactional id. If they differ from `current`, the previous
     /// epoch also belonged to this producer, like Kafka's `lastProducerEpoch`.

@@ -69,7 +69,7 @@ impl<'a> TxnContext<'a> {
         Ok(Some(first))
     }
 
-    /// Starts the epoch `next`. Returns `None` if the epochs are exhausted and the request must wait for a new producer id.
+    /// Starts the epoch `next`. Returns `None` if the request must wait for a new producer id.
     fn assign_epoch(
         &mut self,
         entry: &mut Entry<'a>,
@@ -78,7 +78,11 @@ impl<'a> TxnContext<'a> {
         mut next: Identity,
         takes_over: bool,
     ) -> Option<Producer> {
-        if next.is_exhausted() {
+        let may_lack_epochs = entry.transaction.as_ref().is_some_and(|it| it.may_lack_epochs);
+        if may_lack_epochs && takes_over {
+            // A partition that knows a later epoch would fence the new producer. Flink takes epoch 0 for an id that was never used.
+            next = last.rotated(self.fresh_producer_id(&entry.id)?).bumped();
+        } else if next.is_exhausted() {
             next = last.rotated(self.fresh_producer_id(&entry.id)?);
         }
         if mutant_is(TxnMutant::EpochNotRaised) {
@@ -87,7 +91,10 @@ impl<'a> TxnContext<'a> {
         if takes_over {
             next = next.taken_over();
         }
-        entry.transaction = Some(Cow::Owned(Transaction::new(next, timeout_ms, self.wall_ms())));
+        entry.transaction = Some(Cow::Owned(Transaction {
+            may_lack_epochs: may_lack_epochs && next.current.id == last.current.id,
+            ..Transaction::new(next, timeout_ms, self.wall_ms())
+        }));
         entry.live.begin_epoch();
         Some(next.current)
     }

@@ -79,10 +79,13 @@ impl Machine for TxnShard {
         )
     }
 
-    fn replay(&mut self, _origin: Origin, record: &TransactionRecord) {
+    fn replay(&mut self, origin: Origin, record: &TransactionRecord) {
         let id = &record.transactional_id;
         let unfinished_id = |transaction: &Transaction| transaction.is_unfinished().then_some(transaction.identity.current.id);
-        let transaction = record.value.as_ref().and_then(Transaction::from_value);
+        let mut transaction = record.value.as_ref().and_then(Transaction::from_value);
+        if let Some(transaction) = &mut transaction {
+            transaction.may_lack_epochs |= origin.offset < self.config.complete_from;
+        }
         let now = transaction.as_ref().and_then(unfinished_id);
         let replaced = match transaction {
             Some(transaction) => self.persisted.insert(id.clone(), transaction),

@@ -86,6 +86,8 @@ pub(crate) struct Transaction {
     pub(crate) started_ms: i64,
     pub(crate) updated_ms: i64,
     pub(crate) protocol: Protocol,
+    /// Whether the log may have lost later epochs of the producer id, which partitions may still know.
+    pub(crate) may_lack_epochs: bool,
 }
 
 impl Transaction {
@@ -99,6 +101,7 @@ impl Transaction {
             started_ms: -1,
             updated_ms: now_ms,
             protocol: Protocol::V1,
+            may_lack_epochs: false,
         }
     }
 
@@ -188,6 +191,7 @@ impl Transaction {
             },
             owner_producer_id: owner.id.0,
             owner_producer_epoch: owner.epoch.0,
+            may_lack_epochs: self.may_lack_epochs,
             ..TransactionLogValue::default()
         }
     }
@@ -227,6 +231,7 @@ impl Transaction {
             started_ms: value.transaction_start_timestamp_ms,
             updated_ms: value.transaction_last_update_timestamp_ms,
             protocol: if is_v2 { Protocol::V2 } else { Protocol::V1 },
+            may_lack_epochs: value.may_lack_epochs,
         })
     }
 }

@@ -3,6 +3,7 @@
 use dohle_coordinator::differences::Differences;
 use dohle_coordinator::txn::{MarkerResult, Protocol, TxnConfig, TxnResponse};
 use dohle_protocol::ErrorCode;
+use dohle_protocol::id::Offset;
 
 use crate::transactions::world::{World, add, end, init, producer};
 
@@ -136,4 +137,21 @@ fn a_fenced_producer_that_asks_for_an_epoch_aborts_its_successor_only_as_on_kafk
         );
         assert_eq!(world.state(), state);
     }
+}
+
+#[test]
+fn after_a_possible_loss_the_next_new_producer_gets_another_id_once() {
+    let mut world = World::new();
+    let running = world.init(None).unwrap();
+    let config = TxnConfig {
+        complete_from: Offset(world.log.len() as i64),
+        ..TxnConfig::default()
+    };
+    let mut world = World::with(config, &world.log);
+    world.next_producer_id = 200;
+    assert_eq!(world.init(Some(running)), Ok(producer(100, 1)));
+    let mut world = world.reloaded();
+    assert_eq!(world.init(None), Ok(producer(200, 1)));
+    assert_eq!(world.init(Some(producer(100, 1))), Err(ErrorCode::ProducerFenced));
+    assert_eq!(world.reloaded().init(None), Ok(producer(200, 2)));
 }

@@ -25,7 +25,7 @@ pub(crate) struct World {
     pub(crate) has_producer_ids: bool,
     pub(crate) too_large: Vec<String>,
     wants_producer_id: bool,
-    next_producer_id: i64,
+    pub(crate) next_producer_id: i64,
     next_token: u64,
     responses: BTreeMap<ReplyToken, TxnResponse>,
 }

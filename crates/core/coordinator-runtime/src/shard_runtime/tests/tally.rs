@@ -83,7 +83,7 @@ struct Announced {
 }
 
 impl Environment<Tally> for Announced {
-    fn config(&self) {}
+    fn config(&self, _: &LocalReplica) {}
 
     fn load_chunk_bytes(&self) -> usize {
         1 << 20
