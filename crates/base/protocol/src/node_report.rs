@@ -126,6 +126,9 @@ pub struct NodeReport {
     /// The partitions that have recently lost their newest records, of the topics that the caller may describe.
     #[field(tag = 32)]
     pub lost_tails: Vec<LostTail>,
+    /// The partitions that may have lost records recently, of the topics that the caller may describe.
+    #[field(tag = 33)]
+    pub possible_losses: Vec<PossibleLoss>,
     /// Why the node would not start with its present keys, certificates and revocation lists.
     #[field(tag = 40)]
     pub unusable_files: Vec<String>,
@@ -164,6 +167,17 @@ pub struct LostTail {
     pub partition: i32,
     pub start_offset: i64,
     pub end_offset: i64,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A partition that went on although no replica was known to have all acknowledged records.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct PossibleLoss {
+    pub topic: String,
+    pub partition: i32,
+    /// How long ago that was.
+    pub age_ms: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -81,6 +81,12 @@ pub(crate) const CLEANER_RECHECK_MAX: Duration = Duration::from_secs(24 * 60 * 6
 /// How long tombstones and transaction markers are kept beyond `delete.retention.ms` while a replica is out of sync.
 pub(crate) const TOMBSTONE_HOLD_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
+/// How often a leader looks at its followers while it measures their backlog.
+pub(crate) const BACKLOG_POLL: Duration = Duration::from_millis(50);
+
+/// How long a broker reports that a partition may have lost records.
+pub(crate) const POSSIBLE_LOSS_REPORTED_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+
 /// How often the throttled log cleaner checks for shutdown.
 pub(crate) const CLEANER_SLEEP_MAX: Duration = Duration::from_millis(100);
 

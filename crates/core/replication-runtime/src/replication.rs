@@ -10,6 +10,7 @@ pub(crate) mod isr_proposals;
 pub mod isr_sender;
 pub mod log_starts;
 pub(crate) mod move_throttle;
+pub(crate) mod possible_losses;
 pub mod prober;
 pub mod repairer;
 pub(crate) mod replica_reports;

@@ -24,6 +24,7 @@ use crate::replica_queue::ReplicaQueue;
 use crate::replication::fetcher_queues::FetcherQueues;
 use crate::replication::isr_proposals::IsrProposals;
 use crate::replication::log_starts::LogStarts;
+use crate::replication::possible_losses::PossibleLosses;
 use crate::replication::replica_reports::ReplicaReports;
 
 #[derive(Debug)]
@@ -47,6 +48,9 @@ pub struct ReplicaServices {
     /// The broker whose demotion has ended last, and when.
     pub(crate) formerly_demoted: Mutex<Option<(BrokerId, i64)>>,
     pub(crate) is_closing: AtomicBool,
+    /// How many records, acknowledged with `acks=1`, the successors of unfinished hand-overs may lack.
+    pub given_up_records: AtomicI64,
+    pub possible_losses: PossibleLosses,
     pub timings: Timings,
     pub interventions: Interventions,
     pub replica_reports: ReplicaReports,
@@ -106,6 +110,8 @@ impl ReplicaServices {
             demoted: AtomicI32::new(BrokerId::NONE.0),
             formerly_demoted: Mutex::default(),
             is_closing: AtomicBool::new(false),
+            given_up_records: AtomicI64::new(0),
+            possible_losses: PossibleLosses::default(),
             timings: Timings::default(),
             interventions: Interventions::default(),
             replica_reports: ReplicaReports::default(),

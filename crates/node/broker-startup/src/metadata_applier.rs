@@ -1,6 +1,7 @@
 //! Applies metadata changes to this node: opens, deletes and configures partitions, and updates dynamic configuration, ACLs and quotas.
 
 pub(crate) mod assignments;
+mod possible_losses;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,8 +64,9 @@ impl MetadataApplier {
                 for (index, partition) in topic.partitions.iter() {
                     // Warn of unclean recovery now: this broker's own registration after a crash may have started it, so no later delta
                     // shows it. Skip partitions with one replica, since they have no follower whose return would end the recovery.
-                    if partition.recovering && partition.replicas.len() > 1 && partition.replicas.contains(&node.services.me) {
-                        warn_about_possible_loss(&topic.name, *index);
+                    let is_shared = partition.replicas.len() > 1 && partition.replicas.contains(&node.services.me);
+                    if partition.recovering && is_shared && !possible_losses::was_never_written(node, &assignments, &topic.name, *index) {
+                        possible_losses::warn(node, topic, *index);
                     }
                     report_for_unclean_recovery(node, topic.id, *index, partition);
                 }
@@ -149,9 +151,9 @@ impl MetadataApplier {
             .log_changes(logged, image, &delta.brokers, controller.is_active_controller());
         let mut changes = cluster_history::of_brokers(previous, image, delta, &reasons);
         let assignments = Assignments::new(image, &self.node.config);
-        changes.extend(cluster_history::of_topics(previous, image, delta, &|topic| {
-            assignments.min_insync_replicas(topic)
-        }));
+        let min_isr = |topic: &str| assignments.min_insync_replicas(topic);
+        let may_have_lost = |partition: &PartitionDelta| possible_losses::follows(&self.node, &assignments, partition);
+        changes.extend(cluster_history::of_topics(previous, image, delta, &min_isr, &may_have_lost));
         let offsets = (controller.applied_offset.offset().0, change.version.offset.0);
         self.history.record(clock::now_ms(), offsets, changes);
     }
@@ -340,10 +342,6 @@ fn local_replicas(node: &ReplicaNode, partitions: &[(TopicId, PartitionIndex)]) 
         .filter_map(|(id, index)| node.replicas.topic_by_id(*id)?.replica(index.0).ok().cloned())
 }
 
-fn warn_about_possible_loss(topic: &str, index: PartitionIndex) {
-    tracing::warn!("{topic}-{index}: acknowledged records may be missing: no remaining replica is known to hold all of them");
-}
-
 /// Queues a report of the log end offset, if the metadata show that the partition is in unclean recovery.
 fn report_for_unclean_recovery(node: &ReplicaNode, topic: TopicId, index: PartitionIndex, partition: &PartitionImage) {
     let services = &node.services;
@@ -372,14 +370,10 @@ fn change_partitions(node: &ReplicaNode, image: &ClusterImage, assignments: &Ass
     let of = |partitions: &[&PartitionDelta]| {
         assignments.of_partitions(topic, partitions.iter().map(|partition| (partition.index, &partition.now)))
     };
-    for partition in changed.iter().filter(|partition| partition.may_have_lost_records()) {
-        warn_about_possible_loss(&partition.topic, partition.index);
-    }
-    for partition in changed.iter().filter(|partition| !partition.now.leader.is_none()) {
-        if partition.before.as_ref().is_some_and(PartitionImage::is_in_unclean_recovery) && partition.now.recovering {
-            let name = &partition.topic;
-            let index = partition.index;
-            let leader = partition.now.leader;
+    for partition in changed.iter().filter(|it| possible_losses::follows(node, assignments, it)) {
+        possible_losses::warn(node, topic, partition.index);
+        if partition.before.as_ref().is_some_and(PartitionImage::is_in_unclean_recovery) {
+            let (name, index, leader) = (&partition.topic, partition.index, partition.now.leader);
             tracing::warn!("{name}-{index}: broker {leader} leads, because its log is the longest of those available");
         }
     }

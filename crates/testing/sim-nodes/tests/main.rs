@@ -20,6 +20,7 @@ mod missing_logs;
 mod missing_volumes;
 mod one_way;
 mod pipelining;
+mod power_failures;
 mod recovery;
 mod replication;
 mod search;

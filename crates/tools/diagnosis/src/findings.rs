@@ -23,7 +23,7 @@ pub enum Severity {
     Fault,
     /// The cluster works, but a node makes it slow or hard to reach.
     Degraded,
-    /// The cluster works, but has lost records. Nothing is left to repair, so even `--strict` exits with 0.
+    /// The cluster works, but has or may have lost records. Nothing is left to repair, so even `--strict` exits with 0.
     Loss,
     /// The cluster works, but a client or a group has a problem, or causes one.
     Client,
@@ -343,6 +343,13 @@ pub static RECORDS_LOST: Kind = Kind::new(
     "records_lost",
     "Partitions that have lost their newest records in the last day",
     "no replica had them, so consumers skip those offsets. Check the disk; see \"Damaged records\" in docs/operating/disks.md",
+);
+pub static RECORDS_MAY_BE_LOST: Kind = Kind::new(
+    Severity::Loss,
+    "records_may_be_lost",
+    "Partitions that may have lost their newest records in the last day",
+    "no replica was known to have them all. A power failure loses what is not synced, unless flush.policy is commit; a crash of processes \
+     alone loses nothing. Send the records again if their source still has them",
 );
 pub static GROUP_BEYOND_END: Kind = notice(
     "group_beyond_end",

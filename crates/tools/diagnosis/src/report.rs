@@ -6,7 +6,7 @@ use dohle_protocol::messages::balancer::BalancerResponse;
 use dohle_protocol::messages::mirror::MirrorStatus;
 use serde_json::{Value, json};
 
-use super::findings::{Finding, Severity};
+use super::findings::{Finding, RECORDS_LOST, Severity};
 
 pub struct Report {
     pub cluster_id: Option<String>,
@@ -76,8 +76,10 @@ impl Report {
             format!("The cluster is NOT WELL. {writes} {listed}")
         } else if self.has(Severity::Degraded) || self.unwritable_partitions > 0 {
             format!("The cluster is DEGRADED. {writes} {listed}")
-        } else if self.has(Severity::Loss) {
+        } else if self.findings.iter().any(|finding| *finding.kind == RECORDS_LOST) {
             format!("The cluster has LOST RECORDS. {writes} {listed}")
+        } else if self.has(Severity::Loss) {
+            format!("The cluster MAY HAVE LOST RECORDS. {writes} {listed}")
         } else if self.has(Severity::Client) {
             format!("The cluster is well{seen}, but some clients are not. {listed}")
         } else {

@@ -101,13 +101,14 @@ function ofQuorum(quorum) {
   return [lost, ...silent.map(({ id }) => ["warn", `Voter ${id} of the quorum is unreachable.`])].filter(Boolean);
 }
 
-function ofOutages({ unreachable, unwritable, unchecked, partitions, with_lost_records }) {
+function ofOutages({ unreachable, unwritable, unchecked, partitions, with_lost_records, with_possible_loss }) {
   const silent = cluster.brokers.filter((broker) => !broker.is_fenced && unreachable.includes(broker.id));
   return [
     ...silent.map(({ id }) => [unwritable > 0 ? "bad" : "warn", `Node ${id} does not respond.`]),
     unchecked > 0 && ["warn", `Writes to ${count(unchecked)} of ${counted(partitions, "partition")} could not be checked.`],
     unwritable > 0 && ["bad", `Writes with acks=all fail on ${count(unwritable)} of ${counted(partitions, "partition")}.`],
     with_lost_records > 0 && ["warn", [`The newest records of ${counted(with_lost_records, "partition")} were lost in the last day. `, explainLink(undefined, undefined)]],
+    with_possible_loss > 0 && ["warn", [`${counted(with_possible_loss, "partition")} may have lost records in the last day. `, explainLink(undefined, undefined)]],
   ].filter(Boolean);
 }
 

@@ -28,14 +28,18 @@ impl ReplicaTable {
         let unsynced = assignments.iter().filter(|topic| !topic.settings.replication.always_syncs(1));
         let unreplicated = unsynced.flat_map(|topic| {
             let partitions = topic.partitions.iter().filter(|(_, assignment)| assignment.replicas.len() == 1);
-            partitions.map(|(index, _)| (Arc::clone(&topic.name), *index))
+            partitions.map(|(index, _)| (topic, *index))
         });
-        let mut at_risk = unreplicated.filter(|key| found.get(key).is_some_and(|(_, directory)| !directory.files().clean_shutdown()));
-        if let Some((name, index)) = at_risk.next() {
+        let was_open = |key| found.get(&key).is_some_and(|(_, directory)| !directory.files().clean_shutdown());
+        let at_risk = Vec::from_iter(unreplicated.filter(|(topic, index)| was_open((Arc::clone(&topic.name), *index))));
+        for (topic, index) in &at_risk {
+            self.services.possible_losses.add((topic.id, *index));
+        }
+        if let Some((TopicAssignment { name, .. }, index)) = at_risk.first() {
             tracing::warn!(
                 "this broker did not shut down cleanly. If its machine crashed or lost power, acknowledged records may be missing from {} \
                  partitions, such as {name}-{index}, that have one replica and a flush.policy other than commit",
-                1 + at_risk.count()
+                at_risk.len()
             );
         }
     }

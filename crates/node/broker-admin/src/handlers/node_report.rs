@@ -81,6 +81,7 @@ pub(super) async fn build(broker: &BrokerState, ctx: &RequestContext, request: &
         report.tiered_topics.retain(|topic| sees(&topic.name));
         report.losses.retain(|loss| sees(&loss.topic));
         report.lost_tails.retain(|tail| sees(&tail.topic));
+        report.possible_losses.retain(|loss| sees(&loss.topic));
         if let Some(topic) = &request.validation_of {
             report.validation.retain(|_| sees(topic));
             if !authorizer.may_uncached(Operation::Read, ResourceType::Topic, topic) {
@@ -132,6 +133,7 @@ async fn add_losses(broker: &BrokerState, report: &mut NodeReport) {
         (damaged as i32, losses.into_values().collect(), lost_tails)
     };
     (report.damaged_replicas, report.losses, report.lost_tails) = system::spawn_blocking(find).await.unwrap_or_default();
+    report.possible_losses = broker.replica_node.possible_losses();
 }
 
 pub(super) fn of_process(broker: &BrokerState) -> NodeReport {

@@ -80,7 +80,13 @@ enum ChangeKind {
 }
 
 /// The changes of topics and partitions. `min_isr` returns a topic's `min.insync.replicas`.
-pub fn of_topics(before: &ClusterImage, now: &ClusterImage, delta: &Delta, min_isr: &dyn Fn(&str) -> usize) -> Vec<Change> {
+pub fn of_topics(
+    before: &ClusterImage,
+    now: &ClusterImage,
+    delta: &Delta,
+    min_isr: &dyn Fn(&str) -> usize,
+    may_have_lost: &dyn Fn(&PartitionDelta) -> bool,
+) -> Vec<Change> {
     let mut all: BTreeMap<ChangeKind, Vec<Affected>> = BTreeMap::new();
     let mut add = |what: ChangeKind, topic: &Arc<str>, first_partition: i32| {
         let topics = all.entry(what).or_default();
@@ -115,7 +121,11 @@ pub fn of_topics(before: &ClusterImage, now: &ClusterImage, delta: &Delta, min_i
         }
         let min_isr = min_isr(&partitions[0].topic);
         for partition in partitions {
-            for what in of_partition(partition, min_isr, &|id| state_of(before, now, id)) {
+            let changes = of_partition(partition, min_isr, &|id| state_of(before, now, id));
+            for what in changes
+                .into_iter()
+                .chain(may_have_lost(partition).then_some(ChangeKind::MayHaveLostRecords))
+            {
                 add(what, &partition.topic, partition.index.0);
             }
         }
@@ -180,7 +190,6 @@ fn of_partition(partition: &PartitionDelta, min_isr: usize, state_of: &dyn Fn(Br
         (true, false) => all.push(ChangeKind::MoveEnded),
         _ => {}
     }
-    all.extend(partition.may_have_lost_records().then_some(ChangeKind::MayHaveLostRecords));
     all
 }
 

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use dohle_client::TopicPartition;
 use dohle_client::admin::availability::WriteFailure;
 use dohle_client::cluster_metadata::Partition;
+use dohle_text::duration::span_text;
 
 use super::writes::{Unwritable, WriteCheck};
 use crate::Subject;
 use crate::findings::{
-    Findings, LOG_MISSING, MOVING, NOT_PREFERRED, PARTITION_OFFLINE, RECORDS_LOST, UNDER_MIN_IN_SYNC, UNDER_REPLICATED, WRITES_BLOCKED,
-    WRITES_REJECTED,
+    Findings, LOG_MISSING, MOVING, NOT_PREFERRED, PARTITION_OFFLINE, RECORDS_LOST, RECORDS_MAY_BE_LOST, UNDER_MIN_IN_SYNC,
+    UNDER_REPLICATED, WRITES_BLOCKED, WRITES_REJECTED,
 };
 use crate::report::{Node, NodeState};
 use crate::snapshot::ClusterSnapshot;
@@ -74,12 +75,25 @@ pub(super) fn check(snapshot: &ClusterSnapshot, nodes: &[Node], findings: &mut F
             }
         }
     }
+    find_losses(snapshot, findings);
+    writability
+}
+
+fn find_losses(snapshot: &ClusterSnapshot, findings: &mut Findings) {
+    // Every replica reports a possible loss. The internal topics, which have many partitions, are named last.
+    let key = |topic: &str, partition| (topic.starts_with("__"), TopicPartition::new(topic, partition));
+    let possible = snapshot.reports.values().flat_map(|report| &report.possible_losses);
+    let mut possible = BTreeMap::from_iter(possible.map(|loss| (key(&loss.topic, loss.partition), loss.age_ms)));
     for tail in snapshot.reports.values().flat_map(|report| &report.lost_tails) {
+        possible.remove(&key(&tail.topic, tail.partition));
         let tp = TopicPartition::new(&*tail.topic, tail.partition);
         let offsets = format!("offsets {} to {}", tail.start_offset, tail.end_offset.saturating_sub(1));
         findings.add_about(&RECORDS_LOST, &subjects(&tp, &[]), || (tp.to_string(), offsets));
     }
-    writability
+    for ((_, tp), age_ms) in possible {
+        let describe = || (tp.to_string(), format!("{} ago", span_text(age_ms)));
+        findings.add_about(&RECORDS_MAY_BE_LOST, &subjects(&tp, &[]), describe);
+    }
 }
 
 /// For each partition, the brokers that have not found its log.

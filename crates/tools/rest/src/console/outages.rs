@@ -3,7 +3,7 @@
 use dohle_client::admin::log_dirs::LogDirDescription;
 use dohle_client::cluster_metadata::Broker;
 use dohle_client::{Admin, ClientError};
-use dohle_diagnosis::findings::RECORDS_LOST;
+use dohle_diagnosis::findings::{Kind, RECORDS_LOST, RECORDS_MAY_BE_LOST};
 use dohle_diagnosis::report::NodeState;
 use serde_json::json;
 use tokio::time::timeout;
@@ -32,13 +32,14 @@ pub(super) async fn get(caller: Caller) -> RestResult {
         .iter()
         .filter(|node| node.is_broker && matches!(node.state, NodeState::Silent | NodeState::Away));
     let lacks_settings = report.missing.iter().any(|missing| missing.what.starts_with("min.insync.replicas"));
-    let lost = report.findings.iter().find(|finding| *finding.kind == RECORDS_LOST);
+    let count_of = |kind: &Kind| report.findings.iter().find(|it| it.kind == kind).map_or(0, |it| it.count);
     Ok(json(&json!({
         "unreachable": Vec::from_iter(unreachable.map(|node| node.id)),
         "partitions": report.partitions,
         "unwritable": report.unwritable_partitions,
         "unchecked": report.unchecked_partitions,
-        "with_lost_records": lost.map_or(0, |finding| finding.count),
+        "with_lost_records": count_of(&RECORDS_LOST),
+        "with_possible_loss": count_of(&RECORDS_MAY_BE_LOST),
         "is_complete": !lacks_settings && report.unchecked_partitions == 0,
     })))
 }
