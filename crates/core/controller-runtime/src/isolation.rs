@@ -15,6 +15,7 @@ use dohle_protocol::id::BrokerId;
 use dohle_protocol::messages::metadata::MetadataRequest;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::client::ControllerClient;
@@ -61,6 +62,7 @@ pub struct Isolation {
     /// Spares requests the lock.
     is_suspended: AtomicBool,
     suspension: Mutex<Option<Arc<Suspension>>>,
+    changed: Notify,
 }
 
 impl Isolation {
@@ -70,11 +72,23 @@ impl Isolation {
         self.is_suspended.load(Ordering::Acquire).then(|| self.suspension.lock().clone())?
     }
 
+    /// Waits until a leadership is suspended. Only one task may call it.
+    pub async fn suspended(&self) -> Arc<Suspension> {
+        loop {
+            match self.suspension() {
+                Some(suspension) => return suspension,
+                None => self.changed.notified().await,
+            }
+        }
+    }
+
     /// Returns whether a leadership was suspended before.
     fn set(&self, suspension: Option<Arc<Suspension>>) -> bool {
         let is_suspended = suspension.is_some();
         *self.suspension.lock() = suspension;
-        self.is_suspended.swap(is_suspended, Ordering::Release)
+        let was_suspended = self.is_suspended.swap(is_suspended, Ordering::Release);
+        self.changed.notify_one();
+        was_suspended
     }
 }
 

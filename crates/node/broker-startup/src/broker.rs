@@ -50,7 +50,7 @@ use tokio_util::task::TaskTracker;
 use crate::control_runtime::ControlRuntime;
 use crate::log_directories::lost_metadata::{self, LostMetadataError};
 use crate::log_directories::{self, Footprint, LockedDirectories, LogDirectories, keep_metadata_private};
-use crate::membership::{Member, RegistrationError, RegistrationInfo};
+use crate::membership::{Member, RegistrationError, RegistrationInfo, suspended_writes};
 use crate::metadata_applier::MetadataApplier;
 use crate::metrics_exporter::Exporter;
 use crate::request_workers::RequestWorkers;
@@ -339,6 +339,8 @@ impl Broker {
         self.background
             .spawn(|stop| log_starts::run(Arc::clone(&node), alter_partition.clone(), stop));
         self.background.spawn(|stop| isr_sender::run(node, alter_partition, stop));
+        self.background
+            .spawn(|stop| suspended_writes::redirect(Arc::clone(&state.replica_node), Arc::clone(&state.controller), stop));
         let markers = MarkerSender::new(
             Arc::clone(&state.replica_node),
             Arc::clone(&state.groups),

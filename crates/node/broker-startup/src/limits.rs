@@ -36,6 +36,9 @@ pub(crate) const HANDOVER_POLL: Duration = Duration::from_millis(250);
 pub(crate) const LAST_FETCH_STALL_MAX: Duration = Duration::from_secs(2);
 pub(crate) const LAST_FETCH_POLL: Duration = Duration::from_millis(50);
 
+/// How often a suspended leader looks for waiting writes. One may have passed the check just before the suspension.
+pub(crate) const SUSPENDED_WRITES_INTERVAL: Duration = Duration::from_secs(2);
+
 /// A controlled shutdown is abandoned after this many quorum request timeouts, but no sooner than [`CONTROLLED_SHUTDOWN_MIN`].
 pub(crate) const CONTROLLED_SHUTDOWN_ROUND_TRIPS: u32 = 7;
 pub(crate) const CONTROLLED_SHUTDOWN_MIN: Duration = Duration::from_secs(3);

@@ -4,6 +4,7 @@
 
 mod last_fetches;
 mod reports;
+pub(crate) mod suspended_writes;
 
 use std::future;
 use std::sync::Arc;

@@ -267,6 +267,22 @@ fn a_leader_that_reaches_only_clients_sends_them_away() {
 }
 
 #[test]
+fn a_suspended_leader_sends_its_waiting_writes_away() {
+    simulate(|| {
+        let cluster = Cluster::builder(4).controllers(1).brokers(3).start();
+        let partition = cluster.topic("t").on(&[2, 3, 4]).create();
+        let producer = cluster.producer(&[("request.timeout.ms", "60000"), ("delivery.timeout.ms", "100000"), LAZY]);
+        partition.write_with(&producer, [0]).unwrap();
+        [1, 3, 4].into_iter().for_each(|id| network::cut(2, id));
+        let began = now();
+        partition.write_with(&producer, [1]).unwrap();
+        assert!(now() - began < secs(20), "{:?}", now() - began);
+        network::heal();
+        assert_eq!(partition.read_numbers(), [0, 1]);
+    });
+}
+
+#[test]
 fn a_leader_that_has_lost_only_the_controller_learns_from_its_followers_that_it_is_fenced() {
     simulate(|| {
         let cluster = Cluster::builder(4).controllers(1).brokers(3).start();
