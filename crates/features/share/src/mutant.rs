@@ -17,10 +17,12 @@ pub enum Mutant {
     AcknowledgementNotWritten,
     /// A record that waits for its dead letter is stored as archived.
     ArchivedBeforeDeadLetter,
+    /// A record is acquired while another member has its lock.
+    LockedTwice,
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 7] = [
+    pub const ALL: [Mutant; 8] = [
         Mutant::UnwrittenAcquired,
         Mutant::ForeignAcknowledgement,
         Mutant::CountNotRaised,
@@ -28,6 +30,7 @@ impl Mutant {
         Mutant::StartPassesAcquired,
         Mutant::AcknowledgementNotWritten,
         Mutant::ArchivedBeforeDeadLetter,
+        Mutant::LockedTwice,
     ];
 }
 

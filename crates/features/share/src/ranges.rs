@@ -77,7 +77,8 @@ impl Range {
     }
 
     pub(crate) fn is_acquirable(&self) -> bool {
-        self.state == State::Available && (self.is_durable() || mutant_is(Mutant::UnwrittenAcquired))
+        let is_free = self.state == State::Available || (mutant_is(Mutant::LockedTwice) && matches!(self.state, State::Acquired(_)));
+        is_free && (self.is_durable() || mutant_is(Mutant::UnwrittenAcquired))
     }
 
     pub(crate) fn stored_state(&self) -> DeliveryState {
