@@ -91,7 +91,8 @@ impl fmt::Debug for Started {
 
 enum Observer {
     Thread(Thread),
-    /// No call can block in a simulation. A call that the simulator makes hang takes effect, and times out at once.
+    /// No call can block in a simulation. A call that the simulator makes hang takes effect, and times out at once if its disk may be
+    /// abandoned.
     Simulator(Arc<dyn Scheduler>),
 }
 
@@ -285,10 +286,14 @@ impl Watchdog {
 
     #[cold]
     fn simulate_hang(self: &Arc<Self>, scheduler: &dyn Scheduler) {
-        if self.may_abandon() && scheduler.hangs(&self.dir) {
+        if !self.is_hung() && scheduler.hangs(&self.dir) {
             self.change(Responsiveness::Responsive, Responsiveness::Hung);
             let this = Arc::clone(self);
-            scheduler.after_hang(&self.dir, Box::new(move || this.on_responded()));
+            let respond = move || match this.is_abandoned() {
+                true => this.on_responded(),
+                false => this.change(Responsiveness::Hung, Responsiveness::Responsive),
+            };
+            scheduler.after_hang(&self.dir, Box::new(respond));
         }
     }
 
