@@ -17,6 +17,7 @@ use dohle_client::{Admin, ClientConfig, TopicPartition};
 use tokio::time::timeout;
 
 use crate::clients::{SHARE_GROUP, Shared};
+use crate::durability::Durability;
 use crate::losses::{hidden_end, local_offsets};
 use crate::os::{self, CLIENT_PORT, MachineId, host_name, now};
 use crate::time::{retry_within, secs};
@@ -42,6 +43,8 @@ struct Watcher {
     admin: Option<Admin>,
     /// By topic id and partition.
     evidence: BTreeMap<(u128, i32), Evidence>,
+    /// When each partition last had all replicas in sync. Earlier settings no longer matter.
+    whole_at: BTreeMap<(u128, i32), Duration>,
 }
 
 /// Runs until it is killed, or fails the run.
@@ -52,6 +55,7 @@ pub(crate) async fn watch(shared: Rc<Shared>) -> Result<()> {
         calm_since: now(),
         admin: None,
         evidence: BTreeMap::new(),
+        whole_at: BTreeMap::new(),
     };
     loop {
         if watcher.calm_for() >= PROPAGATION_TIME
@@ -101,8 +105,13 @@ impl Watcher {
         // A controller on another disk may serve, but is sure to vote only while all others run.
         let is_complete = cluster.controllers().all(|id| serving.contains_key(&id));
         let votes = |id: &MachineId| serving.contains_key(id) && (is_complete || !cluster.node(*id).has_changed_first_disk);
-        let voters = cluster.controllers().filter(votes).count();
-        if serving != self.serving || 2 * voters <= cluster.controllers().count() {
+        let removed = self.shared.removed_voters.borrow().clone();
+        let has_majority = |without: &[MachineId]| {
+            let voters = cluster.controllers().filter(|id| !without.contains(id));
+            2 * voters.clone().filter(votes).count() > voters.count()
+        };
+        let has_quorum = has_majority(&[]) && has_majority(&removed);
+        if serving != self.serving || !has_quorum {
             (self.serving, self.calm_since, self.admin) = (serving, now(), None);
         }
         let ends_of_faults = cluster.nodes().map(|id| cluster.node(id).impaired_until());
@@ -125,9 +134,20 @@ impl Watcher {
 
     fn check_partition(&mut self, topic: &TopicDescription, partition: &PartitionDescription) {
         let name = TopicPartition::new(topic.name.as_str(), partition.index);
-        let (state, calm) = (state_of(&self.shared, &name, partition), now() - self.calm_since);
-        let evidence = self.evidence.entry((topic.id.as_u128(), partition.index)).or_default();
-        let proof = evidence.proof(&state);
+        let (key, calm) = ((topic.id.as_u128(), partition.index), now() - self.calm_since);
+        let whole_at = self.whole_at.entry(key).or_default();
+        // After a change, a proof must hold for both settings, and only the higher minimum shows that the partition takes writes.
+        let mut settings = topics::durabilities(&self.shared, &name.topic, whole_at.saturating_sub(PROPAGATION_TIME)..now());
+        settings.sort_by_key(|it| it.min_isr);
+        let mut states = Vec::from_iter(settings.into_iter().map(|it| state_of(&self.shared, &name, partition, it)));
+        let state = states.pop().expect("some settings are always in force");
+        if partition.leader >= 0 && state.replicas.iter().all(|it| it.is_up && it.is_in_sync) {
+            *whole_at = now();
+        }
+        let evidence = self.evidence.entry(key).or_default();
+        let proof = evidence
+            .proof(&state)
+            .filter(|_| states.iter().all(|other| evidence.proof(other).is_some()));
         if let Some(leader) = state.replicas.iter().find(|it| it.is_up && it.id as i32 == partition.leader) {
             if let Some(proof) = proof.filter(|_| evidence.is_elected_after_restart(leader)) {
                 trace::count(&format!("checker: saw a restarted leader, as {proof}"));
@@ -144,9 +164,8 @@ impl Watcher {
     }
 }
 
-fn state_of(shared: &Shared, name: &TopicPartition, partition: &PartitionDescription) -> State {
+fn state_of(shared: &Shared, name: &TopicPartition, partition: &PartitionDescription, settings: Durability) -> State {
     let cluster = &shared.cluster;
-    let settings = topics::durability(shared, &name.topic);
     let broker_policy = cluster.setting("log.flush.policy");
     let is_degraded = partition.leader < 0 || partition.replicas.iter().any(|id| !cluster.node(*id as MachineId).is_ready());
     let replicas = partition.replicas.iter().map(|raw_id| {

@@ -2,6 +2,7 @@
 
 mod consumers;
 mod producers;
+mod share;
 mod streams;
 mod supervisor;
 pub(crate) mod tables;
@@ -28,6 +29,7 @@ pub(crate) const COPIER_GROUP: &str = "copiers";
 pub(crate) const SHARE_GROUP: &str = "workers";
 pub(crate) const STREAMS_GROUP: &str = "processors";
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 
 pub(crate) struct Shared {
     pub(crate) cluster: Cluster,
@@ -50,8 +52,10 @@ pub(crate) struct Shared {
     pub(crate) leader: Cell<MachineId>,
     /// New connections go to the second cluster.
     pub(crate) uses_mirror: Cell<bool>,
-    /// A restore is about to follow. An open transaction holds back the uploads, so a long one would make it report a risk.
-    pub(crate) avoids_long_transactions: Cell<bool>,
+    /// The settings that [`Operation::ChangeSettings`](crate::Operation::ChangeSettings) gives some of the drawn topics, and takes back.
+    pub(crate) later_topics: RefCell<BTreeMap<String, Durability>>,
+    /// One entry for each removal of a controller's vote that may be in force.
+    pub(crate) removed_voters: RefCell<Vec<MachineId>>,
 }
 
 impl Shared {
@@ -74,7 +78,8 @@ impl Shared {
             copiers_are_classic: os::below(2) == 0,
             leader: Cell::new(*cluster.brokers().end()),
             uses_mirror: Cell::new(false),
-            avoids_long_transactions: Cell::new(false),
+            later_topics: RefCell::default(),
+            removed_voters: RefCell::default(),
             history: RefCell::default(),
             progress: RefCell::default(),
         });
@@ -141,7 +146,7 @@ pub(crate) async fn run(shared: Rc<Shared>, client: Client, index: usize) -> Res
         Client::Transactor => producers::transact(&shared, index).await,
         Client::OffsetCommitter => consumers::commit_offsets(&shared).await,
         Client::ClassicMember | Client::ConsumerMember => consumers::consume(&shared, client).await,
-        Client::ShareMember => consumers::share(&shared).await,
+        Client::ShareMember => share::work(&shared).await,
         Client::StreamsMember => streams::process(&shared, index).await,
         Client::Copier => consumers::copy(&shared, index).await,
         Client::Replayer => consumers::replay(&shared).await,

@@ -80,11 +80,12 @@ impl Cluster {
     /// Cuts a node's power, and gives it another disk.
     #[track_caller]
     pub fn replace_disk(&self, id: MachineId, disk: FaultyDisk) {
+        let earlier_changes = self.node(id).disk_changes.len();
         self.inject_open_ended(id, NodeFault::ReplaceDisk);
         let mut node = self.node(id);
         node.disk = disk;
         // The script knows what that loses, so the checker excuses nothing.
-        node.disk_changes.pop();
+        node.disk_changes.truncate(earlier_changes);
     }
 
     /// Freezes a node until [`Cluster::resume`], as SIGSTOP does.

@@ -1,5 +1,6 @@
 //! The checker. It compares what clients have sent and were told with what they read.
 
+mod restored;
 #[cfg(test)]
 mod tests;
 mod tombstones;
@@ -12,7 +13,10 @@ use dohle_client::TopicPartition;
 use dohle_sim_core::violation::{Violation, demand};
 
 use crate::os::now;
-use crate::topics::{ACCOUNTS, ALL, ARCHIVE, COPY, EVENTS, SCRATCH, TABLE, TRACES, TRACES_RETENTION};
+use crate::settings::Changes;
+use crate::topics::{ACCOUNTS, ARCHIVE, COPY, EVENTS, SCRATCH, TABLE, TRACES, TRACES_RETENTION};
+
+pub(crate) use restored::RestorePromise;
 
 /// Records are numbered in the order in which they were sent. The number determines the key and the value.
 pub(crate) type RecordId = usize;
@@ -42,6 +46,17 @@ pub(crate) enum Transaction {
     Committed,
 }
 
+/// A share member's lock on a record that it has accepted.
+#[derive(Debug, Clone)]
+pub(crate) struct Hold {
+    /// From before the fetch to the confirmation.
+    pub(crate) time: Range<Duration>,
+    /// What the member knew before the fetch.
+    pub(crate) leader_epoch: i32,
+    /// It has lasted as long as a lock, or a connection of the member has closed meanwhile.
+    pub(crate) may_have_ended: bool,
+}
+
 #[derive(Debug)]
 struct Record {
     partition: TopicPartition,
@@ -52,7 +67,7 @@ struct Record {
     offset_min: i64,
     /// Known once it was acknowledged or read.
     offset: Option<i64>,
-    is_acknowledged: bool,
+    acknowledged_at: Option<Duration>,
     /// It went with its topic, or in a restore, and must not come back.
     is_gone: bool,
 }
@@ -62,14 +77,16 @@ pub(crate) struct History {
     records: Vec<Record>,
     /// Faults have destroyed these. A response that was in flight may still report or restore one.
     written_off: BTreeSet<RecordAtOffset>,
-    truncated_topics: BTreeSet<String>,
+    /// Where a record has ever been written off. Its producer may have retried it at the same offset.
+    lost_offsets: BTreeSet<(TopicPartition, i64)>,
+    pub(crate) changes: Changes,
     /// A record can seem this much older than it is.
     pub(crate) clock_skew_max: Duration,
     pub(crate) transactions: Vec<Transaction>,
     /// What the members of the consumer group and the share group have received.
     pub(crate) consumed: BTreeSet<RecordId>,
-    /// When the share group's first acknowledgement of each record was confirmed.
-    accepted: BTreeMap<RecordId, Duration>,
+    /// The share group's first confirmed acknowledgement of each record.
+    accepted: BTreeMap<RecordId, Hold>,
     /// What the members of the Streams group have received.
     pub(crate) streamed: BTreeSet<RecordId>,
     /// The member of the Streams group that has had each task at the highest epoch, and that epoch.
@@ -108,32 +125,42 @@ impl History {
             producer,
             transaction,
             offset: None,
-            is_acknowledged: false,
+            acknowledged_at: None,
             is_gone: false,
         });
         self.records.len() - 1
     }
 
     pub(crate) fn acknowledge(&mut self, id: RecordId, offset: i64) -> Checked {
-        self.records[id].is_acknowledged = true;
+        self.records[id].acknowledged_at = Some(now());
         self.locate(id, offset)
     }
 
     /// The record need not be at this offset any more. If its producer retries, it must be at the next one.
     pub(crate) fn write_off(&mut self, (offset, id): RecordAtOffset) {
         self.written_off.insert((offset, id));
-        self.truncated_topics.insert(self.records[id].partition.topic.to_string());
+        self.lost_offsets.insert((self.records[id].partition.clone(), offset));
         self.records[id].offset.take_if(|known| *known == offset);
     }
 
-    /// Whether faults have destroyed all copies of a record of the topic, and it has not been found since.
     pub(crate) fn has_lost_records_of(&self, topic: &str) -> bool {
-        self.written_off.iter().any(|(_, id)| *self.records[*id].partition.topic == *topic)
+        self.lost_offsets.iter().any(|(partition, _)| *partition.topic == *topic)
     }
 
-    /// Whether faults have ever destroyed all copies of a record of the topic. Its producer may have retried it at the same offset.
-    pub(crate) fn was_truncated(&self, topic: &str) -> bool {
-        self.truncated_topics.contains(topic)
+    /// Whether faults have ever destroyed all copies of a record of the partition below this offset.
+    pub(crate) fn has_lost_record_below(&self, partition: &TopicPartition, offset: i64) -> bool {
+        self.lost_offsets.iter().any(|(other, lost)| other == partition && *lost < offset)
+    }
+
+    /// Whether the record is at an offset at which faults have destroyed all copies of a record.
+    pub(crate) fn reuses_an_offset(&self, id: RecordId) -> bool {
+        let Record { partition, offset, .. } = &self.records[id];
+        offset.is_some_and(|offset| self.lost_offsets.contains(&(partition.clone(), offset)))
+    }
+
+    /// The time in which a leader may have committed the record.
+    pub(crate) fn time_in_flight(&self, id: RecordId) -> Range<Duration> {
+        self.records[id].sent_at..self.records[id].acknowledged_at.unwrap_or_else(now)
     }
 
     pub(crate) fn is_committed(&self, id: RecordId) -> bool {
@@ -194,17 +221,28 @@ impl History {
         self.locate(id, offset)
     }
 
-    /// A member of the share group has fetched the record after `held.start`, and its acknowledgement was confirmed at `held.end`.
+    pub(crate) fn was_accepted(&self, id: RecordId) -> bool {
+        self.accepted.contains_key(&id)
+    }
+
+    /// A share member's acknowledgement was confirmed. If the record was accepted before, `leader_epoch` must be the latest.
     ///
     /// As in Kafka, the acknowledgement of a member that has lost its lock succeeds if another has completed the record meanwhile.
-    pub(crate) fn accept(&mut self, id: RecordId, held: Range<Duration>) -> Checked {
-        let first = *self.accepted.entry(id).or_insert(held.end);
-        demand!(held.start <= first, "accepted twice: {id} {:?}", self.records[id]);
+    pub(crate) fn accept(&mut self, id: RecordId, hold: &Hold, leader_epoch: i32) -> Checked {
+        let Some(first) = self.accepted.get(&id) else {
+            self.accepted.insert(id, hold.clone());
+            return Ok(());
+        };
+        demand!(hold.time.start <= first.time.end, "accepted twice: {id} {:?}", self.records[id]);
+        demand!(
+            [first, hold].iter().any(|it| it.may_have_ended || it.leader_epoch < leader_epoch),
+            "locked twice: {id} in {first:?} and {hold:?}"
+        );
         Ok(())
     }
 
     pub(crate) fn acknowledged_in(&self, topic: &str) -> Vec<RecordId> {
-        let matches = |record: &Record| record.is_acknowledged && *record.partition.topic == *topic;
+        let matches = |record: &Record| record.acknowledged_at.is_some() && *record.partition.topic == *topic;
         (0..self.next_id()).filter(|id| matches(&self.records[*id])).collect()
     }
 
@@ -230,6 +268,7 @@ impl History {
             let log = logs.get(&record.partition);
             let log = log.ok_or_else(|| Violation(format!("lost partition: {}", record.partition)))?;
             let may_be_absent = match &*record.partition.topic {
+                TABLE | ACCOUNTS if !self.changes.may_have_compacted_since(record.sent_at) => false,
                 TABLE => log
                     .records
                     .iter()
@@ -267,7 +306,7 @@ impl History {
             // It has survived, so it must stay.
             self.written_off.remove(&(offset, id));
             self.read(partition, offset, id)?;
-            if self.records[id].is_acknowledged {
+            if self.records[id].acknowledged_at.is_some() {
                 let previous = latest.insert(self.records[id].producer, id);
                 demand!(
                     previous < Some(id),
@@ -281,9 +320,9 @@ impl History {
         Ok(())
     }
 
-    /// Checks that a group has received every record of its topic.
+    /// Checks that a group has received every record of its topic. It may have been past an offset that is used again.
     pub(crate) fn check_consumed(&self, logs: &Logs, topic: &str) -> Checked {
-        let skipped = ids_in(logs, topic).find(|id| !self.consumed.contains(id));
+        let skipped = ids_in(logs, topic).find(|id| !self.consumed.contains(id) && !self.reuses_an_offset(*id));
         skipped.map_or(Ok(()), |id| {
             Err(Violation(format!("record of {topic} not consumed: {id} {:?}", self.records[id])))
         })
@@ -304,7 +343,7 @@ impl History {
     pub(crate) fn check_streamed(&self, logs: &Logs) -> Checked {
         for id in ids_in(logs, EVENTS) {
             demand!(
-                self.streamed.contains(&id),
+                self.streamed.contains(&id) || self.reuses_an_offset(id),
                 "skipped by the Streams group: {id} {:?}",
                 self.records[id]
             );
@@ -321,43 +360,6 @@ impl History {
             demand!(copied.contains(&id), "not copied: {id} {:?}", self.records[id]);
         }
         Ok(())
-    }
-
-    /// Checks that a restore has lost only what docs/operating/restore.md allows, and writes that off. [`EVENTS`] may lose the ends of its
-    /// partitions and whole transactions, but no record before `retained_before`.
-    pub(crate) fn check_restored(&mut self, logs: &Logs, retained_before: RecordId) -> Checked {
-        let restored = BTreeSet::from_iter(ALL.into_iter().filter(|topic| *topic != COPY).flat_map(|topic| ids_in(logs, topic)));
-        let transactions = BTreeSet::from_iter(restored.iter().filter_map(|id| self.records[*id].transaction));
-        for (id, record) in self.records.iter().enumerate() {
-            let Some(offset) = record
-                .offset
-                .filter(|_| *record.partition.topic == *EVENTS && !record.is_gone && !restored.contains(&id))
-            else {
-                continue;
-            };
-            demand!(
-                id >= retained_before || self.promised_offset(record).is_none(),
-                "old record not restored: {id} {record:?}"
-            );
-            match record.transaction {
-                Some(transaction) => demand!(
-                    !transactions.contains(&transaction),
-                    "part of a transaction restored: without {id} {record:?}"
-                ),
-                None => demand!(
-                    logs.get(&record.partition)
-                        .and_then(|log| log.records.last())
-                        .is_none_or(|(last, _)| offset > *last),
-                    "gap in a restored log: {id} {record:?}"
-                ),
-            }
-        }
-        // Deletions and acknowledgements since the last backup are undone, but what an earlier restore has lost stays lost.
-        for (id, record) in self.records.iter_mut().enumerate() {
-            record.is_gone = !restored.contains(&id) || (record.is_gone && *record.partition.topic == *EVENTS);
-        }
-        self.archive_start_min = 0;
-        self.check_logs(logs)
     }
 }
 

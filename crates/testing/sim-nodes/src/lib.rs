@@ -39,6 +39,7 @@ mod replica_files;
 mod restore;
 mod scenario;
 pub mod search;
+mod settings;
 mod simulation;
 mod status;
 pub mod store;
@@ -48,6 +49,7 @@ mod tool;
 mod topic_builder;
 mod topics;
 mod trace;
+mod voters;
 mod workload;
 
 pub use cluster::{Cluster, ClusterBuilder};

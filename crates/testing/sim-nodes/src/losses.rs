@@ -2,12 +2,13 @@
 //!
 //! A record is written off only if both of these hold. Any other loss fails the run.
 //!
-//! 1. Faults have destroyed as many of its copies as the topic's settings guarantee: see `Durability::may_lose`.
+//! 1. Faults have destroyed as many of its copies as the topic's settings guaranteed when it was written: see `Durability::may_lose`.
 //! 2. No replica has it any more, not even one that is down, out of sync or on an unmounted volume.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use dohle_client::TopicPartition;
 use dohle_storage::{Disk, FaultyDisk};
@@ -15,7 +16,7 @@ use dohle_storage::{Disk, FaultyDisk};
 use crate::clients::Shared;
 use crate::durability::Struck;
 use crate::history::RecordAtOffset;
-use crate::os::Volume;
+use crate::os::{Volume, now};
 use crate::replica_files::{folders, local_start, log_end, records, topic_id_copies};
 use crate::topics::{self, ARCHIVE, COPY, TRACES, TRACES_RETENTION};
 use crate::{MachineId, trace};
@@ -57,7 +58,8 @@ impl DiskChange {
         };
         let broker_policy = shared.cluster.setting("log.flush.policy");
         // The records of a synced topic may be in the journal.
-        if !topics::durability(shared, &partition.topic).may_lose(broker_policy.as_deref(), &everywhere) {
+        let settings = topics::durabilities(shared, &partition.topic, Duration::ZERO..now());
+        if !settings.iter().any(|it| it.may_lose(broker_policy.as_deref(), &everywhere)) {
             return false;
         }
         let history = shared.history.borrow();
@@ -137,7 +139,9 @@ impl PartitionLosses {
                 Some(_) => struck.by_power_cut.insert(id),
                 None => struck.by_disk_loss.insert(id),
             };
-            if shared.drawn_topics[&*partition.topic].may_lose(broker_policy.as_deref(), struck) {
+            let in_flight = shared.history.borrow().time_in_flight(record.1);
+            let settings = topics::durabilities(shared, &partition.topic, in_flight);
+            if settings.iter().any(|it| it.may_lose(broker_policy.as_deref(), struck)) {
                 self.at_risk.insert(record, Vec::new());
             }
         }

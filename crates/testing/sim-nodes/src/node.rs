@@ -163,6 +163,7 @@ impl Node {
             damage.apply(&self.disk, &self.log_dirs());
         }
         self.disk_steps = Arc::default();
+        os::with(|os| os.machines[self.id].disk_hung_until = Duration::ZERO);
         self.disk.attach(Arc::clone(&self.disk_steps) as _);
         (self.stop, self.down_until) = (CancellationToken::new(), now() + RESTART_DELAY);
         let main = run(
@@ -197,7 +198,8 @@ impl Node {
                     seed => self.disk.crash_with_torn_sectors(seed),
                 };
                 if fault == NodeFault::ReplaceDisk {
-                    self.volumes.iter_mut().for_each(Volume::replace);
+                    let hidden = self.volumes.iter_mut().map(Volume::replace);
+                    self.disk_changes.extend(hidden.map(|before| DiskChange { before, after: None }));
                     self.has_changed_first_disk = true;
                     self.has_altered_files = true;
                 }
@@ -221,6 +223,10 @@ impl Node {
             NodeFault::FailLogDir(dir) => {
                 self.fail_log_dir(dir % self.volumes.len());
                 self.disk_repaired_at.get_or_insert(until);
+            }
+            NodeFault::HangLogDir(0, _) => {
+                self.disk_steps.hang(DATA_DIR, 0, until);
+                os::with(|os| os.machines[self.id].disk_hung_until = until);
             }
             NodeFault::HangLogDir(dir, after) => {
                 if let Some(volume) = self.volumes.get(dir) {

@@ -16,7 +16,7 @@ use crate::node::RESTART_DELAY;
 use crate::plan::{NodeFault, Operation};
 use crate::time::millis;
 use crate::topics::{self, ARCHIVE, EVENTS, SCRATCH};
-use crate::{Cluster, balancing, deletions, os, trace};
+use crate::{Cluster, balancing, deletions, os, settings, trace};
 
 const PARTITIONS_MAX: usize = 6;
 
@@ -59,7 +59,9 @@ pub(crate) fn set(key: &str, value: &str) -> [ConfigChange; 1] {
 
 pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> {
     let (admin, archive) = (shared.admin().await?, Resource::Topic(ARCHIVE.to_owned()));
+    let mut changed = None;
     match operation {
+        Operation::ChangeSettings => changed = Some(settings::change(&admin, &shared).await?),
         Operation::Reassign => reassign(&admin, &shared).await?,
         Operation::CancelReassignments => {
             let moving = admin.list_reassignments(None).await?.into_keys();
@@ -104,6 +106,9 @@ pub(crate) async fn run(shared: Rc<Shared>, operation: Operation) -> Result<()> 
     trace::line(format_args!("{operation:?} has succeeded"));
     trace::count(&format!("operator: {operation:?}"));
     cut_power_on_success(&shared).await;
+    if let Some(change) = changed {
+        change.wait_for_brokers(&shared).await;
+    }
     Ok(())
 }
 

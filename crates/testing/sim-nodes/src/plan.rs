@@ -31,6 +31,9 @@ pub(crate) struct Plan {
     /// A topic without an entry has up to three replicas, and must lose nothing.
     #[serde(default)]
     pub(crate) topics: BTreeMap<String, Durability>,
+    /// What each `ChangeSettings` gives these topics, or takes back.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) later_topics: BTreeMap<String, Durability>,
     /// Of each broker; one by default.
     pub(crate) log_dirs: Option<usize>,
     pub(crate) balancing: Option<Balancing>,
@@ -112,6 +115,8 @@ pub enum Action {
     KillClient(Client),
     PauseClient(Client),
     Operate(Operation),
+    /// Removes a controller from the voters, and adds it again at the end of the step.
+    RemoveVoter(MachineId),
 }
 
 /// A fault of one node. See [`Cluster::inject`](crate::Cluster::inject).
@@ -129,7 +134,8 @@ pub enum NodeFault {
     FailDisk(u32),
     /// One log directory fails, counted modulo their number. At the end of the step the node restarts, with or without a power cut.
     FailLogDir(usize),
-    /// This log directory hangs after this many calls, until the end of the step or a restart. It has no effect on the first in `log.dirs`.
+    /// This log directory hangs after this many calls, until the end of the step or a restart. The first one hangs at once, and
+    /// holds up all background disk work of its node.
     HangLogDir(usize, u32),
     ReplaceDisk,
     /// The node restarts without the volume of this log directory. At the end of the step it restarts with it.
@@ -152,6 +158,8 @@ pub enum Operation {
     DeleteRecords,
     DisableTiering,
     EnableTiering,
+    /// Changes `cleanup.policy`, and in a seeded run also `flush.policy` and `min.insync.replicas`.
+    ChangeSettings,
 }
 
 impl Action {
@@ -201,10 +209,7 @@ impl Plan {
             "log_dirs must be 1 to 9"
         );
         let corrupts = self.steps.iter().any(|step| matches!(step.action, Action::CorruptBatch(_)));
-        ensure!(
-            !corrupts || (self.restore_after_ms.is_none() && self.mirror.is_none()),
-            "CorruptBatch does not go with a restore or a mirror"
-        );
+        ensure!(!corrupts || self.mirror.is_none(), "CorruptBatch does not go with a mirror");
         self.validate_topics()?;
         for Step { action, .. } in &self.steps {
             if let Action::Node(_, NodeFault::Unmount(dir))
@@ -223,6 +228,7 @@ impl Plan {
                 Action::Damage(id, ..) | Action::PowerCutOnSuccess(id) | Action::Firewall(id, _) | Action::CheckOthers(id) => {
                     nodes.contains(&id)
                 }
+                Action::RemoveVoter(id) => (1..=self.controllers).contains(&id),
                 Action::SwapAddresses(one, other) => nodes.contains(&one) && nodes.contains(&other),
                 Action::Cut(from, to) => from.max(to) <= LAST,
                 Action::Isolate(id) | Action::SlowNetwork(id, _) | Action::ResetConnections(id) | Action::SkewClock(id, _) => id <= LAST,

@@ -28,6 +28,7 @@ pub(crate) fn run(plan: &Plan) {
     };
     let mut load = Workload::start_on_topics(&cluster, &plan.clients, options, plan.topics.clone());
     load.fragile_topics = plan.fragile_topics();
+    load.set_later_topics(plan.later_topics.clone());
     load.demand_leaders();
     load.play(&Vec::from_iter(
         plan.steps.iter().map(|step| (step.at_ms, step.for_ms, step.action)),

@@ -20,6 +20,8 @@ use crate::os::{self, STORE, host_name, now};
 use crate::trace;
 
 const PORT: u16 = 9000;
+/// S3 may return fewer entries than it is asked for.
+const PAGE_ENTRIES: usize = 20;
 
 pub(crate) fn endpoint() -> String {
     format!("http://{}:{PORT}", host_name(STORE))
@@ -137,27 +139,40 @@ impl Bucket {
         }
     }
 
-    /// ListObjectsV2, in one page. The nodes' names need no escaping.
+    /// ListObjectsV2, in short pages. The nodes' names need no escaping.
     fn list(&self, query: &str) -> Reply {
         let query = BTreeMap::from_iter(form_urlencoded::parse(query.as_bytes()));
-        let [prefix, after] = ["prefix", "start-after"].map(|key| query.get(key).map_or("", |value| &**value));
-        let (mut xml, mut folders) = (String::from("<ListBucketResult>"), Vec::new());
+        let [prefix, after, token] = ["prefix", "start-after", "continuation-token"].map(|key| query.get(key).map_or("", |value| &**value));
+        let mut entries = BTreeMap::new();
         for (name, object) in self
             .objects
             .iter()
             .filter(|(name, _)| name.starts_with(prefix) && name.as_str() > after)
         {
-            let (size, time) = (object.bytes.len(), object.modified);
             match name[prefix.len()..].split_once('/').filter(|_| query.contains_key("delimiter")) {
-                Some((folder, _)) => folders.push(format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>")),
-                None => write!(
+                Some((folder, _)) => entries.insert(format!("{prefix}{folder}/"), None),
+                None => entries.insert(name.clone(), Some(object)),
+            };
+        }
+        entries.retain(|name, _| name.as_str() > token);
+        let (mut xml, mut folders) = (String::from("<ListBucketResult>"), String::new());
+        if let Some(last) = entries.keys().nth(PAGE_ENTRIES - 1).filter(|_| entries.len() > PAGE_ENTRIES) {
+            trace::count("store: listed a page of several");
+            write!(
+                xml,
+                "<IsTruncated>true</IsTruncated><NextContinuationToken>{last}</NextContinuationToken>"
+            )?;
+        }
+        for (name, object) in entries.iter().take(PAGE_ENTRIES) {
+            match object.map(|object| (object.bytes.len(), object.modified)) {
+                Some((size, time)) => write!(
                     xml,
                     "<Contents><Key>{name}</Key><Size>{size}</Size><LastModified>{time}</LastModified></Contents>"
                 )?,
+                None => write!(folders, "<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>")?,
             }
         }
-        folders.dedup();
-        Ok(Response::new(format!("{xml}{}</ListBucketResult>", folders.concat()).into()))
+        Ok(Response::new(format!("{xml}{folders}</ListBucketResult>").into()))
     }
 }
 

@@ -56,7 +56,7 @@ pub fn dohle(arguments: &[&str]) -> ToolOutput {
     ToolOutput { status, stdout, stderr }
 }
 
-fn capture<T>(stream: BorrowedFd<'_>, run: impl FnOnce() -> T) -> (T, String) {
+pub(crate) fn capture<T>(stream: BorrowedFd<'_>, run: impl FnOnce() -> T) -> (T, String) {
     let captured = |mut file: File| {
         let original = stream.try_clone_to_owned()?;
         redirect(stream, file.as_fd());

@@ -1,5 +1,6 @@
 //! The topics of a run. Each has its own rule for which records may disappear.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use dohle_client::admin::topics::NewTopic;
@@ -57,8 +58,19 @@ pub(crate) fn replication_factor(shared: &Shared, name: &str) -> usize {
         .map_or(shared.cluster.replication_factor(), |topic| topic.replicas)
 }
 
-/// The settings of any topic, also of an internal one.
-pub(crate) fn durability(shared: &Shared, name: &str) -> Durability {
+/// The settings that a broker may have applied to a topic, also to an internal one, at some point of this time.
+pub(crate) fn durabilities(shared: &Shared, name: &str, time: Range<Duration>) -> Vec<Durability> {
+    let first = first_durability(shared, name);
+    let Some(later) = shared.later_topics.borrow().get(name).cloned() else {
+        return vec![first];
+    };
+    let changes = &shared.history.borrow().changes;
+    let candidates = [(first, false), (later, true)].into_iter();
+    let applied = candidates.filter(|(_, is_later)| changes.during(time.clone()).any(|change| change.is_later == *is_later));
+    applied.map(|(durability, _)| durability).collect()
+}
+
+fn first_durability(shared: &Shared, name: &str) -> Durability {
     shared.drawn_topics.get(name).cloned().unwrap_or_else(|| {
         let replicas = shared.cluster.replication_factor();
         let min_isr = shared.cluster.setting("min.insync.replicas").and_then(|text| text.parse().ok());
@@ -86,9 +98,7 @@ pub(crate) fn definition(shared: &Shared, name: &str) -> NewTopic {
         set("min.insync.replicas", &topic.min_isr);
         topic.flush_policy.iter().for_each(|policy| set("flush.policy", policy));
     }
-    // A restore refuses to abort transactions that compaction has relied on.
-    let hinders_restore = matches!(name, TABLE | ACCOUNTS) && shared.options.is_restorable;
-    if shared.cluster.is_tiered() && name != JOBS && !hinders_restore {
+    if shared.cluster.is_tiered() {
         let local_ms = if name == ARCHIVE {
             ARCHIVE_LOCAL_RETENTION.as_millis()
         } else {

@@ -10,7 +10,7 @@ use crate::durability::Durability;
 use crate::os::{self, CLIENTS, MachineId, Pid, now};
 use crate::plan::{Action, Client, NodeFault, Operation};
 use crate::time::{millis, retry, secs, sleep};
-use crate::{Cluster, advice, availability, checks, corruption, mirror, network, operator, restore, store, topics, trace};
+use crate::{Cluster, advice, availability, checks, corruption, mirror, network, operator, restore, store, topics, trace, voters};
 
 /// Long enough for the most delayed packet to arrive.
 const DRAIN_TIME: Duration = secs(8);
@@ -76,6 +76,10 @@ impl Workload {
         }
     }
 
+    pub(crate) fn set_later_topics(&self, topics: BTreeMap<String, Durability>) {
+        self.shared.later_topics.replace(topics);
+    }
+
     /// The broker that has acknowledged the latest record.
     pub fn leader(&self) -> MachineId {
         self.shared.leader.get()
@@ -104,7 +108,7 @@ impl Workload {
 
     /// From now until the final check, fails the test if a partition waits for a replica that cannot add a record.
     ///
-    /// It knows the settings that the topics were created with, and the faults of [`Cluster::inject`] and [`network`].
+    /// It knows the settings that the workload gives its topics, and the faults of [`Cluster::inject`] and [`network`].
     pub fn demand_leaders(&mut self) {
         let main = availability::watch(Rc::clone(&self.shared));
         self.checker = Some(os::with(|os| os.spawn("checker".to_owned(), CLIENTS, main)));
@@ -181,12 +185,16 @@ impl Workload {
             Action::KillClient(client) => self.shared.kill_one_for(client, duration),
             Action::PauseClient(client) => self.shared.pause_one_for(client, duration),
             Action::Operate(operation) => self.operate(operation),
+            Action::RemoveVoter(id) => {
+                let main = voters::remove_for(Rc::clone(&self.shared), id, duration);
+                self.operators.push(os::with(|os| os.spawn("operator".to_owned(), CLIENTS, main)));
+            }
         }
     }
 
     /// After `delay`, destroys all disks, restores the cluster from its store, and checks what was lost.
     ///
-    /// After less than a minute, the restore may stop and ask the operator to accept a risk. Then this returns false, and no node runs.
+    /// The operator accepts the risks that the restore names. This returns false if those rule out the final check of the copiers.
     #[must_use]
     #[track_caller]
     pub fn restore_after(&mut self, delay: Duration) -> bool {
@@ -229,6 +237,7 @@ impl Workload {
         if !self.shared.drawn_topics.is_empty() {
             advice::recover(&self.shared);
         }
+        voters::add_all(&self.shared);
         self.stop_checker();
     }
 

@@ -321,3 +321,21 @@ fn groups_transactions_and_tiered_storage_go_on_after_hangs_on_all_brokers() {
     assert_contains(&outcome.trace, HUNG);
     assert_eq!(starts(&outcome.trace), 3);
 }
+
+#[test]
+fn a_broker_whose_first_directory_hangs_is_fenced_and_returns_without_a_restart() {
+    simulate(|| {
+        let cluster = Cluster::start(3);
+        let orders = cluster.topic("orders").on(&[1, 2, 3]).create();
+        orders.write(0..5);
+        cluster.inject(1, HangLogDir(0, 0), secs(200));
+        orders.write(5..10);
+        wait_until("node 1 is fenced", || cluster.log(2).contains("broker 1 is fenced"));
+        orders.write(10..15);
+        sleep(secs(200));
+        orders.wait_for_isr(&[1, 2, 3]);
+        orders.move_to(&[1]);
+        assert_eq!(orders.read_numbers(), Vec::from_iter(0..15));
+        assert_eq!(starts(&cluster.log(1)), 1);
+    });
+}

@@ -71,6 +71,27 @@ fn unmount_and_format(cluster: &Cluster, id: MachineId, dir: usize) {
 }
 
 #[test]
+fn a_node_with_a_damaged_metadata_log_refuses_to_start_and_returns_on_a_new_disk() {
+    simulate(|| {
+        let cluster = Cluster::start(3);
+        let partitions = fill(&cluster);
+        cluster.stop(1);
+        let segment = metadata_log(&cluster, 1, 0).join("00000000000000000000.log");
+        cluster.disk(1).tamper(&segment, |bytes| {
+            let length = bytes.len();
+            bytes[length / 4..length / 4 * 3].fill(0xff);
+        });
+        refusal(&cluster, 1, METADATA_LOG_DIR);
+        assert_whole(&partitions);
+        cluster.replace_disk(1, FaultyDisk::new());
+        cluster.restart(1);
+        partitions.iter().for_each(|partition| partition.wait_for_isr(&[1, 2, 3]));
+        partitions.iter().for_each(|partition| partition.move_to(&[1]));
+        assert_whole(&partitions);
+    });
+}
+
+#[test]
 fn a_new_disk_may_come_last_in_log_dirs_but_not_first() {
     for nodes in [1, 3] {
         simulate(move || {

@@ -23,6 +23,7 @@ mod pipelining;
 mod power_failures;
 mod recovery;
 mod replication;
+mod restore;
 mod search;
 mod simulator;
 mod slow_broker;

@@ -29,6 +29,21 @@ fn acknowledged_records_return_from_the_journal_after_a_power_cut() {
 }
 
 #[test]
+fn under_interval_a_power_cut_takes_no_record_that_is_older_than_the_interval() {
+    simulate(|| {
+        let cluster = Cluster::start(1);
+        let partition = cluster.topic("t").set("flush.policy", "interval").create();
+        for round in 0..10 {
+            partition.write([round]);
+            sleep(millis(1_100));
+            cluster.cut_power(1);
+            cluster.restart(1);
+            assert_eq!(partition.read_numbers(), Vec::from_iter(0..=round));
+        }
+    });
+}
+
+#[test]
 fn a_record_whose_sync_has_failed_is_durable_after_a_restart() {
     simulate(|| {
         let cluster = Cluster::builder(1).set("log.journal.enable", "false").start();

@@ -56,6 +56,31 @@ fn a_plan_is_traced_with_a_mutant() {
 }
 
 #[test]
+fn two_members_with_one_lock_are_found() {
+    let plan = r#"{"seed":1,"nodes":1,"controllers":1,"brokers":1,"latency_ms":1,"clients":["Producer","ShareMember","ShareMember"],"steps":[
+        {"at_ms":40000,"for_ms":1,"action":{"SkewClock":[0,0]}}]}"#;
+    run_plan(plan, &["--reduce", "0"], 0);
+    assert_contains(&run_plan(plan, &["--mutant", "LockedTwice", "--reduce", "0"], 1), "locked twice");
+}
+
+#[test]
+fn a_power_cut_may_take_records_only_while_their_topic_is_not_synced() {
+    for (first, later, is_lossy) in [("os", "commit", false), ("commit", "os", true)] {
+        let plan = format!(
+            r#"{{"seed":1,"nodes":1,"controllers":1,"brokers":1,"latency_ms":1,"clients":["Producer"],
+            "topics":{{"events":{{"replicas":1,"min_isr":1,"flush_policy":"{first}"}}}},
+            "later_topics":{{"events":{{"replicas":1,"min_isr":1,"flush_policy":"{later}"}}}},"steps":[
+            {{"at_ms":1000,"for_ms":1,"action":{{"Operate":"ChangeSettings"}}}},
+            {{"at_ms":6000,"for_ms":500,"action":{{"Node":[1,"PowerCut"]}}}},
+            {{"at_ms":14000,"for_ms":500,"action":{{"Node":[1,"PowerCut"]}}}}]}}"#
+        );
+        let text = run_plan(&plan, &["--reduce", "0"], 0);
+        assert_contains(&text, "saw all brokers apply new settings");
+        assert_eq!(text.contains("wrote off a record"), is_lossy, "{text}");
+    }
+}
+
+#[test]
 fn the_records_that_a_power_cut_destroys_are_written_off() {
     let plan = r#"{"seed":1,"nodes":1,"controllers":1,"brokers":1,"latency_ms":1,"clients":["Producer"],
         "topics":{"events":{"replicas":1,"min_isr":1,"flush_policy":"os"}},"steps":[

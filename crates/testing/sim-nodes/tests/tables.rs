@@ -13,7 +13,7 @@ use dohle_sim_nodes::{
 use crate::assert_contains;
 
 #[track_caller]
-fn wait_for_rows(values: impl IntoIterator<Item = i64>) {
+pub(crate) fn wait_for_rows(values: impl IntoIterator<Item = i64>) {
     let expected = Vec::from_iter(values);
     let table = wait_for("the rows", || {
         let table = Table::read("orders")?;
@@ -28,7 +28,7 @@ fn wait_for_rows(values: impl IntoIterator<Item = i64>) {
 }
 
 #[track_caller]
-fn wait_for_state(tables: &Tables, state: &str) -> String {
+pub(crate) fn wait_for_state(tables: &Tables, state: &str) -> String {
     wait_for(&format!("the state {state}"), || {
         let described = tables.dohle("describe").stdout;
         ensure!(described.contains(&format!(" {state} ")), "{described}");
@@ -37,7 +37,7 @@ fn wait_for_state(tables: &Tables, state: &str) -> String {
 }
 
 /// The setting with which a stopped table offers a choice.
-fn choose(tables: Tables, described: &str, choice: &str) -> Tables {
+pub(crate) fn choose(tables: Tables, described: &str, choice: &str) -> Tables {
     let start = described.find(&format!("{choice}:")).expect("the choice is not offered");
     tables.set("table.orders.resume", &described[start..start + choice.len() + 9])
 }

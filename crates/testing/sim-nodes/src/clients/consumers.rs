@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use dohle_client::consumer::{OffsetAndMetadata, Offsets, StartAt};
-use dohle_client::share_consumer::AcknowledgeType;
-use dohle_client::{Admin, ConsumerRecord, ProducerRecord, ShareConsumer, ShareConsumerConfig, TopicPartition};
+use dohle_client::{Admin, ConsumerRecord, ProducerRecord, TopicPartition};
 
-use super::{CONSUMER_GROUP, COPIER_GROUP, POLL_TIMEOUT, SHARE_GROUP, Shared, id_of, producers, think};
+use super::{CONSUMER_GROUP, COPIER_GROUP, POLL_TIMEOUT, Shared, id_of, producers, think};
 use crate::history::RecordId;
 use crate::plan::Client;
-use crate::topics::{COPY, DELETE_RETENTION_KEY, EVENTS, JOBS, TABLE};
+use crate::topics::{COPY, DELETE_RETENTION_KEY, EVENTS, TABLE};
 use crate::{os, trace};
 
 /// A commit that took longer may have been sent twice, and the delayed request could create its group again.
@@ -46,37 +45,6 @@ pub(super) async fn consume(shared: &Shared, client: Client) -> Result<()> {
             shared.completed(client);
         }
         think(3_000).await;
-    }
-}
-
-pub(super) async fn share(shared: &Shared) -> Result<()> {
-    let properties = shared.properties(&[("group.id", SHARE_GROUP), ("share.acknowledgement.mode", "explicit")]);
-    let mut consumer = ShareConsumer::connect(ShareConsumerConfig::from_properties(&properties)?).await?;
-    consumer.subscribe([JOBS]);
-    let mut polled_at = os::now();
-    loop {
-        // A poll can return what the one before has fetched.
-        let fetched_after = std::mem::replace(&mut polled_at, os::now());
-        let mut accepted = Vec::new();
-        for record in consumer.poll(POLL_TIMEOUT).await? {
-            let id = read(shared, &record);
-            let releases = record.delivery_count == 1 && os::below(5) == 0;
-            consumer.acknowledge(
-                &record,
-                if releases {
-                    AcknowledgeType::Release
-                } else {
-                    AcknowledgeType::Accept
-                },
-            )?;
-            accepted.extend((!releases).then_some(id));
-        }
-        shared.history.borrow_mut().consumed.extend(&accepted);
-        think(2_000).await;
-        if consumer.commit().await.is_ok() && !accepted.is_empty() {
-            shared.check(|history| accepted.iter().try_for_each(|id| history.accept(*id, fetched_after..os::now())));
-            shared.completed(Client::ShareMember);
-        }
     }
 }
 

@@ -133,7 +133,7 @@ pub(super) async fn transact(shared: &Shared, index: usize) -> Result<()> {
             think(1_500).await;
         }
         if os::below(4) == 0 {
-            if other == ACCOUNTS && !shared.avoids_long_transactions.get() {
+            if other == ACCOUNTS {
                 // This makes it likely that a broker goes away with the records, and without their marker.
                 think(8_000).await;
             }

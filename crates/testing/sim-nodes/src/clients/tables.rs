@@ -26,7 +26,8 @@ pub(super) async fn write(shared: &Shared) -> Result<()> {
         loop {
             tokio::time::sleep(secs(1)).await;
             let hint = version_hint(EVENTS);
-            if hint != seen {
+            // After a loss the table may have stopped, which only the final check can judge.
+            if hint != seen || shared.history.borrow().has_lost_records_of(EVENTS) {
                 shared.completed(Client::TableWriter);
             }
             seen = hint;
@@ -38,16 +39,22 @@ pub(super) async fn write(shared: &Shared) -> Result<()> {
     }
 }
 
-/// An error means that the table is still behind. It may stop only if faults have destroyed records of its topic.
+/// An error means that the table is still behind. It may stop only if faults have destroyed a record that it has passed.
 pub(crate) async fn check(shared: &Shared, admin: &Admin, topic: &str, logs: &Logs) -> Result<()> {
     let tables = Tables::new(&shared.cluster, &[topic]);
     let described = tables.run("describe").await;
-    if described.stdout.contains("was truncated") && shared.history.borrow().was_truncated(topic) {
-        trace::count("tables: stopped after a loss of records");
-        return Ok(());
+    let table = Table::read(topic)?;
+    for (index, position) in table.checkpoint.positions.iter().enumerate() {
+        let partition = TopicPartition::new(topic, index as i32);
+        if described.stdout.contains(&format!("{partition} was truncated")) {
+            let has_lost = shared.history.borrow().has_lost_record_below(&partition, position.next);
+            ensure!(has_lost, "{partition} has lost nothing below {position:?}: {described:?}");
+            shared.check(|history| compare(history, topic, &table, &Logs::new()));
+            trace::count("tables: stopped after a loss of records");
+            return Ok(());
+        }
     }
     ensure!(described.status == 0 && described.stdout.contains("running"), "{described:?}");
-    let table = Table::read(topic)?;
     for (partition, log) in logs.iter().filter(|(partition, _)| *partition.topic == *topic) {
         let next = table.checkpoint.positions.get(partition.partition as usize).map(|it| it.next);
         ensure!(
@@ -103,12 +110,13 @@ pub(crate) fn compare(history: &mut History, topic: &str, table: &Table, logs: &
         }
         // A new table starts at the oldest record that is left.
         let since_first_row = history.records_in(partition).skip_while(|record| !has_row(record));
+        // A truncation goes unnoticed if retention deletes all offsets that the table has read.
         missed += since_first_row
-            .filter(|record| history.is_committed(record.1) && !has_row(record))
+            .filter(|record| history.is_committed(record.1) && !has_row(record) && !history.reuses_an_offset(record.1))
             .count() as i64;
     }
     demand!(
-        missed <= checkpoint.missed_offsets || topic == TABLE || history.has_lost_records_of(topic),
+        missed <= checkpoint.missed_offsets || topic == TABLE,
         "unreported gap: {missed} records of {topic} have no row, with {checkpoint:?}"
     );
     Ok(())

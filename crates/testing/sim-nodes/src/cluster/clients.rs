@@ -2,13 +2,15 @@
 
 use anyhow::{Result, ensure};
 use dohle_client::cluster::Topics;
-use dohle_client::{Admin, ClientConfig, Consumer, ConsumerConfig, Producer, ProducerConfig, Properties, TopicPartition};
+use dohle_client::{Admin, ClientConfig, Connection, Consumer, ConsumerConfig, Producer, ProducerConfig, Properties, TopicPartition};
+use dohle_protocol::Request;
 use serde_json::Value;
 
 use super::{CLIENT_PORT, Cluster};
+use crate::clients::REQUEST_TIMEOUT;
 use crate::os::host_name;
 use crate::time::retry;
-use crate::{Partition, ToolOutput, TopicBuilder, status, tool};
+use crate::{MachineId, Partition, ToolOutput, TopicBuilder, status, tool};
 
 impl Cluster {
     /// Prepares a topic, by default with one partition on up to three brokers.
@@ -66,8 +68,9 @@ impl Cluster {
     pub fn client_properties(&self, settings: &[(&str, &str)]) -> Properties {
         let mut properties = Properties::default();
         properties.set("bootstrap.servers", self.bootstrap_servers());
+        let request_timeout_ms = REQUEST_TIMEOUT.as_millis().to_string();
         let common = [
-            ("request.timeout.ms", "8000"),
+            ("request.timeout.ms", &*request_timeout_ms),
             ("default.api.timeout.ms", "20000"),
             ("metadata.max.age.ms", "10000"),
         ];
@@ -77,6 +80,13 @@ impl Cluster {
 
     pub(crate) async fn connect_admin(&self) -> Result<Admin> {
         Ok(Admin::connect(ClientConfig::from_properties(&self.client_properties(&[]))?).await?)
+    }
+
+    /// Sends a request to one broker, even a fenced one, on a new connection.
+    pub(crate) async fn call_broker<R: Request>(&self, id: MachineId, request: &R) -> Result<R::Response> {
+        let config = ClientConfig::from_properties(&self.client_properties(&[]))?;
+        let connection = Connection::open(&format!("{}:{CLIENT_PORT}", host_name(id)), &config).await?;
+        Ok(connection.call(request).await?)
     }
 
     pub(crate) async fn connect_producer(&self, settings: &[(&str, &str)]) -> Result<Producer> {

@@ -63,10 +63,10 @@ impl Cluster {
     }
 
     /// Lets a log directory hang after `after` more calls, until [`Cluster::thaw_log_dir`] or the node's next start. The call that hangs takes
-    /// effect, and times out at once. The node would wait for its first directory, which [`Cluster::pause`] stands for.
+    /// effect, and times out at once. The first directory hangs only for a fixed time, with [`Cluster::inject`].
     #[track_caller]
     pub fn hang_log_dir(&self, id: MachineId, dir: usize, after: u32) {
-        assert!(dir > 0, "the first log directory cannot hang in a simulation");
+        assert!(dir > 0, "use NodeFault::HangLogDir for the first log directory");
         trace::line(format_args!("hangs disk {dir} of node {id} after {after} calls"));
         let node = self.node(id);
         node.disk_steps.hang(&node.volumes[dir].root, after, NEVER);

@@ -101,13 +101,50 @@ fn groups_skip_nothing_and_settle_nothing_twice() {
     assert_eq!(kind(history.check_consumed(&input, EVENTS)), "record of events not consumed");
     assert_eq!(kind(history.check_copy(&input)), "not copied");
     assert_eq!(kind(history.check_copy(&logs(COPY, &[(0, 0), (1, 0)]))), "copied twice");
-    let accepted = [1..3, 2..4, 4..5].map(|held| history.accept(0, Duration::from_secs(held.start)..Duration::from_secs(held.end)));
-    assert_eq!(accepted.map(kind), ["ok", "ok", "accepted twice"]);
+    let mut accept = |seconds: Range<u64>, may_have_ended, latest_epoch| {
+        let hold = Hold {
+            time: Duration::from_secs(seconds.start)..Duration::from_secs(seconds.end),
+            leader_epoch: 0,
+            may_have_ended,
+        };
+        kind(history.accept(0, &hold, latest_epoch))
+    };
+    assert_eq!(accept(1..3, false, 0), "ok");
+    assert_eq!(accept(2..4, false, 0), "locked twice");
+    assert_eq!(accept(2..4, true, 0), "ok");
+    assert_eq!(accept(2..4, false, 1), "ok");
+    assert_eq!(accept(4..5, true, 1), "accepted twice");
+}
+
+#[test]
+fn a_group_may_skip_only_an_offset_that_is_used_again() {
+    let mut history = sent(EVENTS, &[0, 0, 1], None);
+    history.write_off((0, 0));
+    assert_eq!(kind(history.check_consumed(&logs(EVENTS, &[(0, 1)]), EVENTS)), "ok");
+    assert_eq!(
+        kind(history.check_consumed(&logs(EVENTS, &[(1, 2)]), EVENTS)),
+        "record of events not consumed"
+    );
+}
+
+fn promise(retained_before: RecordId) -> RestorePromise {
+    RestorePromise {
+        retained_before,
+        has_whole_transactions: true,
+        has_all_keys: true,
+    }
+}
+
+#[test]
+fn a_restore_keeps_a_value_of_each_old_key() {
+    let from = |first: usize| logs(TABLE, &Vec::from_iter((first..14).map(|id| (id as i64, id))));
+    let check = |first| kind(sent(TABLE, &Vec::from_iter(0..14), None).check_restored(&from(first), promise(14)));
+    assert_eq!([check(1), check(2)], ["ok", "old key not restored"]);
 }
 
 #[test]
 fn a_restore_loses_only_recent_ends_and_whole_transactions() {
-    let check = |state, record, retained| kind(sent(EVENTS, &[0, 1], state).check_restored(&logs(EVENTS, &[record]), retained));
+    let check = |state, record, retained| kind(sent(EVENTS, &[0, 1], state).check_restored(&logs(EVENTS, &[record]), promise(retained)));
     assert_eq!(check(None, (0, 0), 1), "ok");
     assert_eq!(check(None, (0, 0), 2), "old record not restored");
     assert_eq!(check(None, (1, 1), 0), "gap in a restored log");
@@ -133,7 +170,14 @@ fn only_a_record_that_was_written_off_may_be_missing_and_only_until_it_is_found(
     assert_eq!(check(&[(0, 0)]), "ok");
     assert_eq!(check(&[(0, 0), (1, 1)]), "ok");
     assert_eq!(check(&[(0, 0)]), "lost record");
-    assert!(history.was_truncated(EVENTS) && !history.has_lost_records_of(EVENTS) && !history.was_truncated(ARCHIVE));
+}
+
+#[test]
+fn a_table_may_stop_only_for_a_loss_in_that_partition_below_its_position() {
+    let mut history = sent(EVENTS, &[0, 1], None);
+    history.write_off((1, 1));
+    let check = |index, next| history.has_lost_record_below(&TopicPartition::new(EVENTS, index), next);
+    assert_eq!([check(0, 2), check(0, 1), check(1, 2)], [true, false, false]);
 }
 
 #[test]

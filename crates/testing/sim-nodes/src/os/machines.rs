@@ -57,6 +57,8 @@ pub(crate) struct Machine {
     /// The constant delay of its packets to each other machine.
     pub(crate) delay_to: [Duration; COUNT],
     pub(crate) slow_disk: Slowdown,
+    /// Until then no step of blocking work that begins completes.
+    pub(crate) disk_hung_until: Duration,
     pub(crate) mounts: Mounts,
 }
 
@@ -82,6 +84,7 @@ impl Machines {
                 slow_network: Slowdown::default(),
                 delay_to: [Duration::ZERO; COUNT],
                 slow_disk: Slowdown::default(),
+                disk_hung_until: Duration::ZERO,
                 mounts: Mounts::default(),
             }
         });
@@ -157,6 +160,8 @@ impl Os {
 
     /// The duration of one step of blocking work in the running process.
     pub(super) fn disk_delay(&mut self) -> Duration {
-        up_to(&mut self.random, DISK_DELAY_MAX) + self.machines[self.scheduler.machine].slow_disk.draw(&mut self.random)
+        let machine = &self.machines[self.scheduler.machine];
+        let hang = machine.disk_hung_until.saturating_sub(now());
+        hang + up_to(&mut self.random, DISK_DELAY_MAX) + machine.slow_disk.draw(&mut self.random)
     }
 }

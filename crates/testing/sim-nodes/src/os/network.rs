@@ -22,6 +22,8 @@ pub(super) struct Network {
     ends: BTreeMap<EndId, End>,
     pub(super) listeners: BTreeMap<Port, Listener>,
     connections: u64,
+    /// When a connection that a process has opened was last closed or reset, at either end.
+    disconnected_at: BTreeMap<Pid, Duration>,
 }
 
 #[derive(Default)]
@@ -176,11 +178,23 @@ impl Os {
 
     /// A machine without power tells its peer nothing.
     pub(super) fn close(&mut self, id: EndId) {
+        self.note_disconnection(id);
         match self.network.ends.get(&id) {
             Some(end) if self.machines[end.machine].off_until > now() => self.lose_in_flight(id ^ 1),
             _ => self.send(id, Packet::Fin),
         }
         self.network.ends.remove(&id);
+    }
+
+    fn note_disconnection(&mut self, id: EndId) {
+        if let Some(client) = self.network.ends.get(&(id & !1)) {
+            self.network.disconnected_at.insert(client.owner, now());
+        }
+    }
+
+    /// Whether a connection that the running process has opened has ended since then.
+    pub(crate) fn was_disconnected_since(&self, time: Duration) -> bool {
+        self.network.disconnected_at.get(&self.scheduler.pid).is_some_and(|at| *at >= time)
     }
 
     fn lose_in_flight(&mut self, to: EndId) {
@@ -209,6 +223,7 @@ impl Os {
     /// Resets both ends of all connections of a machine, as a firewall may.
     pub(crate) fn reset_connections(&mut self, machine: MachineId) {
         for id in self.ends_where(|end| end.machine == machine || end.peer_machine == machine) {
+            self.note_disconnection(id);
             self.lose_in_flight(id);
             self.deliver(id, now(), Packet::Reset);
         }

@@ -35,9 +35,10 @@ impl Volume {
         self.hidden.list(&folder).is_ok().then_some(folder)
     }
 
-    /// A new disk is mounted, and hides nothing.
-    pub(crate) fn replace(&mut self) {
-        (self.is_mounted, self.hidden) = (true, FaultyDisk::new());
+    /// A new disk is mounted, and hides nothing. Returns the files that were hidden.
+    pub(crate) fn replace(&mut self) -> FaultyDisk {
+        self.is_mounted = true;
+        std::mem::replace(&mut self.hidden, FaultyDisk::new())
     }
 }
 

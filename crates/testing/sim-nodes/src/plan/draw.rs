@@ -30,6 +30,7 @@ const LAYOUTS: &[(usize, usize, usize)] = &[
 const FOCUS: &[Action] = &[
     Action::Operate(Operation::Reassign),
     Action::Operate(Operation::DeleteRecords),
+    Action::Operate(Operation::ChangeSettings),
     Action::Leader(NodeFault::PowerCut),
     Action::AllNodes(NodeFault::PowerCut),
 ];
@@ -49,6 +50,7 @@ impl Plan {
                 .pick(&[None, None, None, None, Some("commit"), Some("interval"), Some("os")])
                 .map(str::to_owned),
             topics: BTreeMap::new(),
+            later_topics: BTreeMap::new(),
             log_dirs: *random.pick(&[None, None, Some(2), Some(3)]),
             mirror: None,
             latency_ms: *random.pick(&[1, 1, 5, 40]),
@@ -111,19 +113,20 @@ impl Plan {
         self.steps.sort_by_key(|step| step.at_ms);
     }
 
-    /// Lets disks hang in half of the plans with several log directories: on one broker or on all, often during another step.
+    /// Lets disks hang in half of the plans with several log directories, and a fifth of the others: on one broker or on all, often during another step.
     fn draw_hangs(&mut self, end_ms: u64) {
         let random = &mut Random::new(self.seed.rotate_left(40));
-        let Some(dirs) = self.log_dirs.filter(|_| random.chance(500)) else {
+        let dirs = self.log_dirs.unwrap_or(1);
+        if !random.chance(if dirs > 1 { 500 } else { 200 }) {
             return;
-        };
+        }
         for _ in 0..1 + random.below(6) {
             let at_ms = match !self.steps.is_empty() && random.chance(600) {
                 true => random.pick(&self.steps).at_ms,
                 false => random.below(end_ms.max(1) as usize) as u64,
             };
             let after_max = *random.pick(&[1, 10, 100]);
-            let fault = NodeFault::HangLogDir(1 + random.below(dirs - 1), random.below(after_max) as u32);
+            let fault = NodeFault::HangLogDir(random.below(dirs), random.below(after_max) as u32);
             let broker = self.nodes - random.below(self.brokers);
             let action = *random.pick(&[Action::Node(broker, fault), Action::Leader(fault), Action::AllNodes(fault)]);
             let for_ms = *random.pick(&[300, 3_000, 10_000, 25_000]);
@@ -219,7 +222,10 @@ impl Plan {
         ];
         actions.extend(faults.map(|fault| Action::Node(node, fault)));
         actions.extend([Reassign, Reassign, ElectLeaders, AddPartition, RecreateTopic, DeleteRecords].map(Action::Operate));
-        actions.push(Action::Operate(Operation::CancelReassignments));
+        actions.extend([Operation::CancelReassignments, Operation::ChangeSettings].map(Action::Operate));
+        // Always the same, so that a second voter is left when a disk is lost.
+        let voter = 1 + Random::new(self.seed.rotate_left(56)).below(self.controllers);
+        actions.extend((self.controllers >= 3).then_some(Action::RemoveVoter(voter)));
         actions.extend(
             self.log_dirs
                 .iter()

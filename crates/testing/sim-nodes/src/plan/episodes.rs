@@ -6,7 +6,6 @@ use dohle_sim_core::random::Random;
 use super::NodeFault::{Crash, Pause, PowerCut, ReorderLogDirs, ReplaceDisk, Shutdown, Unmount};
 use super::{Action, Client, NodeFault, Operation, Plan, Step};
 use crate::availability::{CHECK_TIME, ELECTION_TIME, FENCING_TIME};
-use crate::damage::Files;
 use crate::os::{Firewall, MachineId, Ports};
 use crate::topics::DELETE_RETENTION;
 
@@ -70,9 +69,10 @@ impl Plan {
         }
     }
 
-    /// One broker is away until the others have compacted the tombstones and markers that it has missed, or for weeks.
+    /// One node is away until the others have compacted the tombstones and markers that it has missed, or for weeks.
     fn draw_long_absence(&mut self, random: &mut Random, end_ms: u64) {
-        let Some(id) = self.draw_dispensable_broker(random) else { return };
+        let dispensable = self.draw_dispensable_broker(random).filter(|_| random.chance(800));
+        let id = dispensable.unwrap_or_else(|| 1 + random.below(self.nodes));
         for client in [Client::Transactor, Client::OffsetCommitter] {
             if !self.clients.contains(&client) {
                 self.clients.push(client);
@@ -87,19 +87,17 @@ impl Plan {
         let fault = *random.pick(&[Crash, Pause, PowerCut, Shutdown]);
         let action = *random.pick(&[Action::Node(id, fault), Action::Node(id, fault), Action::Isolate(id)]);
         self.add_action(at_ms, for_ms, action);
-        // With a store, the jump would make the uploads in progress look abandoned.
-        if !self.tiered && !self.clients.contains(&Client::TableWriter) && random.chance(800) {
+        if random.chance(800) {
             self.add_action(at_ms + for_ms - 20_000, 1, Action::SkipDays(20));
         }
     }
 
     /// A batch is corrupt on all replicas, or on all but one that is down, and the operator follows the advice of `dohle status`.
     fn draw_corruption(&mut self, random: &mut Random) {
-        self.spare_synced_records();
-        self.restore_after_ms = None;
-        self.restore_again_after_ms.clear();
         self.postpone_steps(ROLLED_MS + *random.pick(&[0, 20_000, 45_000]));
-        let spared = self.draw_dispensable_broker(random).filter(|_| random.chance(500));
+        // If the last good copy is to be lost later, it is corrupted with the others.
+        let is_safe = |id: &MachineId| !self.struck().by_disk_loss.contains(id);
+        let spared = self.draw_dispensable_broker(random).filter(|id| random.chance(500) && is_safe(id));
         if let Some(id) = spared {
             self.add(ROLLED_MS, ROLLED_MS + 25_000, id, *random.pick(&[Crash, Pause, Shutdown]));
         }
@@ -116,20 +114,8 @@ impl Plan {
         (self.brokers > 1).then(|| *random.pick(&candidates))
     }
 
-    /// Replaces the faults that destroy synced records by milder ones.
-    fn spare_synced_records(&mut self) {
-        for step in &mut self.steps {
-            step.action = match step.action {
-                Action::Node(id, ReplaceDisk) => Action::Node(id, Crash),
-                Action::Damage(id, Files::Segments, harm) => Action::Damage(id, Files::SideFiles, harm),
-                other => other,
-            };
-        }
-    }
-
-    /// One broker runs without a volume while the other faults strike. It is the only one that loses synced records.
+    /// One broker runs without a volume while the other faults strike.
     fn draw_unmount_among_faults(&mut self, random: &mut Random, end_ms: u64) {
-        self.spare_synced_records();
         // Only then can topics have a single replica.
         if self.brokers == 1 || random.chance(500) {
             self.steps.retain(|step| !step.action.assigns_replicas());
@@ -143,13 +129,15 @@ impl Plan {
         }
     }
 
-    /// Several or all brokers start without a volume, and get it back one by one. The other faults wait until that is over: a replica on
-    /// a real volume has to stay in sync while two others are on mount points.
+    /// Several or all brokers start without a volume, and get it back one by one. In half of the plans the other faults and the
+    /// balancer wait until that is over, because only then can topics have a single replica.
     fn draw_unmounts_at_once(&mut self, random: &mut Random) {
-        self.steps
-            .retain(|step| step.action != Action::Operate(Operation::InstructBalancer));
-        self.balancing = None;
-        let later_steps = std::mem::take(&mut self.steps);
+        let mut later_steps = Vec::new();
+        if self.brokers == 1 || random.chance(500) {
+            later_steps = std::mem::take(&mut self.steps);
+            later_steps.retain(|step| step.action != Action::Operate(Operation::InstructBalancer));
+            self.balancing = None;
+        }
         let mut brokers = Vec::from_iter(self.broker_ids());
         brokers.sort_by_cached_key(|_| random.draw());
         let unmounted = &brokers[..brokers.len().min(*random.pick(&[2, 3, usize::MAX]))];
@@ -177,30 +165,19 @@ impl Plan {
         self.steps.extend(episode);
     }
 
-    /// Some firewalls strike among the other faults. Before them one node has a firewall alone, if the others can do without it.
+    /// Some firewalls strike among the other faults. Before them one node has a firewall alone, and the others must work if they can.
     fn draw_firewalls(&mut self, random: &mut Random, end_ms: u64) {
         for _ in 0..=random.below(3) {
             let (at_ms, for_ms) = (up_to(random, end_ms), 1 + up_to(random, 30_000));
             let action = Action::Firewall(1 + random.below(self.nodes), draw_firewall(random));
             self.steps.push(Step { at_ms, for_ms, action });
         }
-        let is_dispensable = |id: &MachineId| (*id > self.controllers || self.controllers >= 3) && self.broker_ids() != (*id..=*id);
-        let candidates = Vec::from_iter((1..=self.nodes).filter(is_dispensable));
-        if candidates.is_empty() {
-            return;
-        }
-        let (id, check_ms) = (*random.pick(&candidates), CHECK_TIME.as_millis() as u64);
+        let (id, check_ms) = (1 + random.below(self.nodes), CHECK_TIME.as_millis() as u64);
         self.postpone_steps(START_MS + RESIGN_MS + check_ms);
-        self.steps.push(Step {
-            at_ms: START_MS,
-            for_ms: RESIGN_MS + check_ms,
-            action: Action::Firewall(id, draw_firewall(random)),
-        });
-        self.steps.push(Step {
-            at_ms: START_MS + RESIGN_MS,
-            for_ms: 1,
-            action: Action::CheckOthers(id),
-        });
+        self.add_action(START_MS, RESIGN_MS + check_ms, Action::Firewall(id, draw_firewall(random)));
+        if (id > self.controllers || self.controllers >= 3) && self.broker_ids() != (id..=id) {
+            self.add_action(START_MS + RESIGN_MS, 1, Action::CheckOthers(id));
+        }
     }
 
     fn draw_reordering(&mut self, random: &mut Random, end_ms: u64) {
@@ -229,7 +206,9 @@ impl Plan {
         if is_controller {
             self.log_dirs.get_or_insert(2);
         }
-        let first = usize::from(is_controller && self.controllers > 1 && !may_lose_metadata);
+        let replaces = |other| self.steps.iter().any(|step| step.action == Action::Node(other, ReplaceDisk));
+        let is_alone = may_lose_metadata && (1..=self.controllers).all(|other| other == id || !replaces(other));
+        let first = usize::from(is_controller && self.controllers > 1 && !is_alone);
         Unmount(first + random.below(self.log_dirs.unwrap_or(1) - first))
     }
 

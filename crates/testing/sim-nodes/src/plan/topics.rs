@@ -1,7 +1,7 @@
 //! Draws the settings of each topic, once the faults are known.
 //!
-//! Groups and transactions promise nothing on a topic that loses records, so their topics get settings that survive the faults, as the
-//! manual advises. All other topics get any settings, and `losses` computes what they may lose.
+//! Transactions and share groups promise nothing on a topic that loses records, so their topics get settings that survive the faults, as
+//! the manual advises. All other topics get any settings, and `losses` computes what they may lose.
 //! An unmounted volume excuses no loss.
 
 use std::collections::BTreeSet;
@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use dohle_sim_core::random::Random;
 
-use super::{Action, Client, NodeFault, Plan, Step};
+use super::{Action, Client, NodeFault, Operation, Plan, Step};
 use crate::MachineId;
 use crate::damage::Files;
 use crate::durability::{Durability, Struck};
-use crate::topics::{ACCOUNTS, ALL, COPY, EVENTS, JOBS, TABLE};
+use crate::topics::{ACCOUNTS, ALL, COPY, EVENTS, JOBS, SCRATCH, TABLE};
 
 /// `min.insync.replicas` of the coordinators' topics. They follow the other topics only in their flush policy.
 const INTERNAL_MIN_ISR: usize = 2;
@@ -24,30 +24,44 @@ impl Plan {
     /// Replaces the settings of all topics.
     pub(crate) fn with_drawn_topics(mut self) -> Plan {
         let random = &mut Random::new(self.seed.rotate_left(32));
-        let struck = self.struck();
         self.topics.clear();
+        self.later_topics.clear();
+        let changes = self
+            .steps
+            .iter()
+            .any(|step| step.action == Action::Operate(Operation::ChangeSettings));
         for name in ALL {
-            let topic = loop {
-                let replicas = self.brokers.min(*random.pick(&[1, 2, 2, 3, 3]));
-                let topic = Durability {
-                    replicas,
-                    min_isr: replicas.min(*random.pick(&[1, 1, 1, 2, 2, 3])),
-                    flush_policy: random
-                        .pick(&[None, None, None, Some("commit"), Some("interval"), Some("os")])
-                        .map(str::to_owned),
-                };
-                let weakest = Durability {
-                    min_isr: topic.min_isr.min(INTERNAL_MIN_ISR),
-                    ..topic.clone()
-                };
-                let is_durable = !weakest.may_lose(self.flush_policy.as_deref(), &struck);
-                if (is_durable || !self.must_keep(name)) && self.suits_unmounts(&topic) {
-                    break topic;
-                }
-            };
+            let topic = self.draw_durability(random, name, &[1, 2, 2, 3, 3]);
+            // A recreated topic would get its first settings back.
+            if changes && name != SCRATCH && random.chance(700) {
+                let later = self.draw_durability(random, name, &[topic.replicas]);
+                self.later_topics.insert(name.to_owned(), later);
+            }
             self.topics.insert(name.to_owned(), topic);
         }
         self
+    }
+
+    fn draw_durability(&self, random: &mut Random, name: &str, replica_counts: &[usize]) -> Durability {
+        let struck = self.struck();
+        loop {
+            let replicas = self.brokers.min(*random.pick(replica_counts));
+            let topic = Durability {
+                replicas,
+                min_isr: replicas.min(*random.pick(&[1, 1, 1, 2, 2, 3])),
+                flush_policy: random
+                    .pick(&[None, None, None, Some("commit"), Some("interval"), Some("os")])
+                    .map(str::to_owned),
+            };
+            let weakest = Durability {
+                min_isr: topic.min_isr.min(INTERNAL_MIN_ISR),
+                ..topic.clone()
+            };
+            let is_durable = !weakest.may_lose(self.flush_policy.as_deref(), &struck);
+            if (is_durable || !self.must_keep(name)) && self.suits_unmounts(&topic) {
+                return topic;
+            }
+        }
     }
 
     /// Whether the topic avoids the two cases in which an unmounted volume is known to cost records, or manual work.
@@ -88,9 +102,8 @@ impl Plan {
     }
 
     fn must_keep(&self, topic: &str) -> bool {
-        let has_coordinator = |client: &Client| !matches!(client, Client::Producer | Client::Replayer | Client::Monitor);
         match topic {
-            EVENTS => self.clients.iter().any(has_coordinator),
+            EVENTS => self.clients.contains(&Client::Transactor) || self.clients.contains(&Client::Copier),
             TABLE => self.clients.contains(&Client::Transactor),
             JOBS | COPY | ACCOUNTS => true,
             _ => false,
@@ -103,11 +116,12 @@ impl Plan {
         let fragile = self
             .topics
             .iter()
+            .chain(&self.later_topics)
             .filter(|(_, topic)| topic.may_lose(self.flush_policy.as_deref(), &struck));
         fragile.map(|(name, _)| name.clone()).collect()
     }
 
-    fn struck(&self) -> Struck {
+    pub(super) fn struck(&self) -> Struck {
         use NodeFault::{FailDisk, FailLogDir, PowerCut, ReplaceDisk};
         let mut struck = Struck::default();
         for step in &self.steps {
@@ -129,7 +143,13 @@ impl Plan {
     }
 
     pub(super) fn validate_topics(&self) -> Result<()> {
-        for (name, topic) in &self.topics {
+        for (name, later) in &self.later_topics {
+            ensure!(
+                name != SCRATCH && self.topics.get(name).is_some_and(|first| first.replicas == later.replicas),
+                "{name} in later_topics needs an entry in topics with as many replicas, and cannot be {SCRATCH}"
+            );
+        }
+        for (name, topic) in self.topics.iter().chain(&self.later_topics) {
             ensure!(ALL.contains(&name.as_str()), "there is no topic {name}, only {}", ALL.join(", "));
             ensure!(
                 (1..=topic.replicas).contains(&topic.min_isr) && topic.replicas <= self.brokers,
