@@ -28,7 +28,7 @@ impl ReplicaTable {
         let unsynced = assignments.iter().filter(|topic| !topic.settings.replication.always_syncs(1));
         let unreplicated = unsynced.flat_map(|topic| {
             let partitions = topic.partitions.iter().filter(|(_, assignment)| assignment.replicas.len() == 1);
-            partitions.map(|(index, _)| (topic, *index))
+            partitions.map(move |(index, _)| (topic, *index))
         });
         let was_open = |key| found.get(&key).is_some_and(|(_, directory)| !directory.files().clean_shutdown());
         let at_risk = Vec::from_iter(unreplicated.filter(|(topic, index)| was_open((Arc::clone(&topic.name), *index))));
