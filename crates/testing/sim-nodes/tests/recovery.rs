@@ -44,6 +44,40 @@ fn under_interval_a_power_cut_takes_no_record_that_is_older_than_the_interval() 
 }
 
 #[test]
+fn groups_and_transactions_go_on_after_a_power_cut_of_all_under_os() {
+    simulate(|| {
+        let cluster = Cluster::builder(3).set("log.flush.policy", "os").start();
+        let orders = cluster.topic("orders").create();
+        let transact = |value: String, commits: bool| {
+            let producer = cluster.producer(&[("transactional.id", "shop")]);
+            producer.begin_transaction().unwrap();
+            orders.write_with(&producer, [value]).unwrap();
+            match commits {
+                true => block_on(producer.commit_transaction()).unwrap(),
+                false => block_on(producer.abort_transaction()).unwrap(),
+            }
+        };
+        for round in 0..5 {
+            transact(format!("aborted {round}"), false);
+            transact(format!("at risk {round}"), true);
+            cluster.nodes().for_each(|id| cluster.cut_power(id));
+            cluster.restart_all();
+            let latest = format!("after {round}");
+            transact(latest.clone(), true);
+            wait_until("the new transaction is visible", || orders.read().last() == Some(&latest));
+            assert!(!orders.read().iter().any(|value| value.starts_with("aborted")));
+            let mut consumer = cluster.consumer(&[("group.id", "readers")]);
+            consumer.subscribe(["orders"]).unwrap();
+            wait_until("the group has read it", || {
+                let records = block_on(consumer.poll(secs(1))).unwrap();
+                records.iter().any(|record| record.value.as_deref() == Some(latest.as_bytes()))
+            });
+            block_on(consumer.commit()).unwrap();
+        }
+    });
+}
+
+#[test]
 fn a_record_whose_sync_has_failed_is_durable_after_a_restart() {
     simulate(|| {
         let cluster = Cluster::builder(1).set("log.journal.enable", "false").start();
