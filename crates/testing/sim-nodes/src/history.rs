@@ -233,6 +233,10 @@ impl History {
             self.accepted.insert(id, hold.clone());
             return Ok(());
         };
+        // Its producer may have written it again.
+        if self.written_off.iter().any(|(_, lost)| *lost == id) {
+            return Ok(());
+        }
         demand!(hold.time.start <= first.time.end, "accepted twice: {id} {:?}", self.records[id]);
         demand!(
             [first, hold].iter().any(|it| it.may_have_ended || it.leader_epoch < leader_epoch),

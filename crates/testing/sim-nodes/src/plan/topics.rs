@@ -1,7 +1,7 @@
 //! Draws the settings of each topic, once the faults are known.
 //!
-//! Transactions and share groups promise nothing on a topic that loses records, so their topics get settings that survive the faults, as
-//! the manual advises. All other topics get any settings, and `losses` computes what they may lose.
+//! Transactions promise nothing on a topic that loses records, so their topics get settings that survive the faults, as the manual
+//! advises, and the coordinators' topics follow them. All other topics get any settings, and `losses` computes what they may lose.
 //! An unmounted volume excuses no loss.
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use super::{Action, Client, NodeFault, Operation, Plan, Step};
 use crate::MachineId;
 use crate::damage::Files;
 use crate::durability::{Durability, Struck};
-use crate::topics::{ACCOUNTS, ALL, COPY, EVENTS, JOBS, SCRATCH, TABLE};
+use crate::topics::{ACCOUNTS, ALL, COPY, EVENTS, SCRATCH, TABLE};
 
 /// `min.insync.replicas` of the coordinators' topics. They follow the other topics only in their flush policy.
 const INTERNAL_MIN_ISR: usize = 2;
@@ -105,7 +105,7 @@ impl Plan {
         match topic {
             EVENTS => self.clients.contains(&Client::Transactor) || self.clients.contains(&Client::Copier),
             TABLE => self.clients.contains(&Client::Transactor),
-            JOBS | COPY | ACCOUNTS => true,
+            COPY | ACCOUNTS => true,
             _ => false,
         }
     }
