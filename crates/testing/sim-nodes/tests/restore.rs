@@ -81,7 +81,7 @@ fn a_table_stops_after_a_restore_and_then_gets_the_records_at_reused_offsets() {
 }
 
 #[test]
-fn a_restore_beside_the_running_cluster_needs_consent_and_ends_its_uploads() {
+fn a_restore_of_a_running_cluster_needs_consent_and_ends_its_uploads() {
     simulate(|| {
         let (old, new) = (tiered(), tiered());
         let orders = uploaded(&old, "orders");
