@@ -18,7 +18,7 @@ fn a_copy_keeps_the_records_that_a_restore_of_its_source_has_lost() {
         original.write(0..5);
         create_mirror(&source, &target, "--topics t");
         sleep(secs(60));
-        original.alter_topic(&[("remote.log.copy.lag.ms", "3600000")]).unwrap();
+        original.alter_topic(&[("remote.copy.lag.ms", "3600000")]).unwrap();
         original.write(5..10);
         wait_for_copy(&target, "t", &json!({"end_offset": 10}));
 
