@@ -5,21 +5,19 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use dohle_client::Admin;
-use dohle_client::admin::configs::{ConfigChange, Resource};
+use dohle_client::admin::configs::ConfigChange;
 use dohle_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 
 use crate::clients::Shared;
 use crate::os::{self, NEVER, now};
-use crate::time::{retry, secs, sleep};
+use crate::time::secs;
 use crate::topics::{self, ACCOUNTS, TABLE};
-use crate::{MachineId, operator, trace};
+use crate::{MachineId, trace};
 
 /// Each change also gives this key a new value, which shows whether a broker has applied it.
 const VERSION_KEY: &str = "max.message.bytes";
 const VERSION_MIN: usize = 1_000_000;
 const TOPIC_RESOURCE: i8 = 2;
-/// Long enough for a mirror to copy the settings of a topic.
-const MIRROR_DELAY: Duration = secs(35);
 /// A request that took longer may have been sent twice, and the delayed copy could take effect at any time.
 pub(crate) const PROMPT_REQUEST_MAX: Duration = secs(1);
 
@@ -121,17 +119,6 @@ pub(crate) async fn change(admin: &Admin, shared: &Shared) -> Result<Confirmed> 
     }
     let topics = requests.into_iter().map(|(name, _)| name).collect();
     Ok(Confirmed { index, topics })
-}
-
-/// Each cluster compacts at its own pace, and `mirror verify` allows for that only while the topic has that policy.
-pub(crate) fn resume_compaction(shared: &Shared) {
-    for name in topics::of(shared).into_iter().filter(|name| matches!(*name, TABLE | ACCOUNTS)) {
-        let (topic, change) = (Resource::Topic(name.to_owned()), operator::set("cleanup.policy", "compact"));
-        retry("compaction", async || {
-            Ok(shared.admin().await?.alter_configs(&topic, &change).await?)
-        });
-    }
-    sleep(MIRROR_DELAY);
 }
 
 impl Confirmed {

@@ -86,13 +86,7 @@ pub(crate) fn definition(shared: &Shared, name: &str) -> NewTopic {
     let mut configs = Vec::new();
     let mut set = |key: &str, value: &dyn ToString| configs.push((key.to_owned(), value.to_string()));
     match name {
-        TABLE => {
-            set("cleanup.policy", &"compact");
-            // The brokers' default may be short. With a day, a mirror has no reason to stop at this topic.
-            if shared.options.mirror.is_some() {
-                set("delete.retention.ms", &86_400_000);
-            }
-        }
+        TABLE => set("cleanup.policy", &"compact"),
         ACCOUNTS => {
             set("cleanup.policy", &"compact");
             set("delete.retention.ms", &DELETE_RETENTION.as_millis());

@@ -10,9 +10,7 @@ use crate::durability::Durability;
 use crate::os::{self, CLIENTS, MachineId, Pid, now};
 use crate::plan::{Action, Client, NodeFault, Operation};
 use crate::time::{millis, retry, secs, sleep};
-use crate::{
-    Cluster, advice, availability, checks, corruption, mirror, network, operator, restore, settings, store, topics, trace, voters,
-};
+use crate::{Cluster, advice, availability, checks, corruption, mirror, network, operator, restore, store, topics, trace, voters};
 
 /// Long enough for the most delayed packet to arrive.
 const DRAIN_TIME: Duration = secs(8);
@@ -240,9 +238,6 @@ impl Workload {
             advice::recover(&self.shared);
         }
         voters::add_all(&self.shared);
-        if self.shared.options.mirror.is_some() && self.shared.options.operations.contains(&Operation::ChangeSettings) {
-            settings::resume_compaction(&self.shared);
-        }
         self.stop_checker();
     }
 

@@ -129,10 +129,7 @@ async fn delete_some_group(shared: &Shared, admin: &Admin) -> Result<()> {
     let group = shared.history.borrow_mut().deletable_groups.swap_remove(index);
     if admin.delete_groups(std::slice::from_ref(&group)).await?.values().all(Result::is_ok) {
         trace::count("client: deleted a group");
-        // A mirror does not copy the deletion.
-        if shared.options.mirror.is_none() {
-            shared.history.borrow_mut().deleted_groups.push(group);
-        }
+        shared.history.borrow_mut().deleted_groups.push(group);
     }
     Ok(())
 }

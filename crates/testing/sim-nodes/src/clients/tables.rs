@@ -26,8 +26,7 @@ pub(super) async fn write(shared: &Shared) -> Result<()> {
         loop {
             tokio::time::sleep(secs(1)).await;
             let hint = version_hint(EVENTS);
-            // After a loss the table may have stopped, which only the final check can judge.
-            if hint != seen || shared.history.borrow().has_lost_records_of(EVENTS) {
+            if hint != seen {
                 shared.completed(Client::TableWriter);
             }
             seen = hint;
