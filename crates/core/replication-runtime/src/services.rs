@@ -49,7 +49,7 @@ pub struct ReplicaServices {
     pub(crate) formerly_demoted: Mutex<Option<(BrokerId, i64)>>,
     pub(crate) is_closing: AtomicBool,
     /// How many records, acknowledged with `acks=1`, the successors of unfinished hand-overs may lack.
-    pub given_up_records: AtomicI64,
+    pub abandoned_records: AtomicI64,
     pub possible_losses: PossibleLosses,
     pub timings: Timings,
     pub interventions: Interventions,
@@ -110,7 +110,7 @@ impl ReplicaServices {
             demoted: AtomicI32::new(BrokerId::NONE.0),
             formerly_demoted: Mutex::default(),
             is_closing: AtomicBool::new(false),
-            given_up_records: AtomicI64::new(0),
+            abandoned_records: AtomicI64::new(0),
             possible_losses: PossibleLosses::default(),
             timings: Timings::default(),
             interventions: Interventions::default(),

@@ -130,11 +130,7 @@ impl KeeperServer {
         }
         let listeners = listen_to_clients(&config, tls.as_ref())?;
         let addresses = listeners.iter().filter_map(|(listener, _)| listener.local_addr().ok()).collect();
-        let reporting = Reporting {
-            service: Arc::clone(&service),
-            config: Arc::clone(&config),
-        };
-        admin::open_ports(&mut tasks, &(Arc::new(reporting) as Arc<dyn Reporter>), &config)?;
+        admin::open_ports(&mut tasks, &reporter(&service, &config), &config)?;
         let open = Arc::<Open>::default();
         for (listener, tls) in listeners {
             let (service, config) = (Arc::clone(&service), Arc::clone(&config));
@@ -162,6 +158,13 @@ impl KeeperServer {
     pub async fn shutdown(self) -> io::Result<()> {
         self.group.shutdown().await
     }
+}
+
+fn reporter(service: &Arc<Service>, config: &Arc<KeeperConfig>) -> Arc<dyn Reporter> {
+    Arc::new(Reporting {
+        service: Arc::clone(service),
+        config: Arc::clone(config),
+    })
 }
 
 fn client_tls(config: &KeeperConfig) -> Result<Option<Arc<ServerTls>>, StartError> {

@@ -459,13 +459,13 @@ impl Broker {
     }
 
     async fn end(mut self) -> i64 {
-        let mut given_up = 0;
+        let mut abandoned = 0;
         self.zookeeper.end().await;
         let is_alone = self.state.controller.is_alone();
         if let Some(member) = self.member.as_mut().filter(|_| !is_alone) {
             tokio::join!(self.state.backups.finish(), self.state.tier.finish());
             // Controlled shutdown: leadership moves while clients are still served.
-            given_up = member.leave().await;
+            abandoned = member.leave().await;
         }
         // Close the coordinators first, so that members with a pending JoinGroup look for another one instead of waiting.
         self.state.groups.shards.close();
@@ -505,7 +505,7 @@ impl Broker {
         if let Err(error) = closed {
             tracing::error!(%error, "failed to close the logs");
         }
-        given_up
+        abandoned
     }
 
     fn assemble(state: Arc<BrokerState>, control: ControlRuntime) -> Broker {

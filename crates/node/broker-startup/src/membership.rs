@@ -193,8 +193,8 @@ impl Member {
     /// Controlled shutdown: returns when leadership has moved, or when the followers or the controller do not respond in time.
     /// Returns how many records, acknowledged with `acks=1`, the next leaders may lack.
     pub(crate) async fn leave(&mut self) -> i64 {
-        let given_up = &self.node.services.given_up_records;
-        given_up.store(0, Ordering::Relaxed);
+        let abandoned = &self.node.services.abandoned_records;
+        abandoned.store(0, Ordering::Relaxed);
         let deadline = Instant::now() + STOP_HANDOVER_MAX;
         self.leaving.cancel();
         tokio::select! {
@@ -202,7 +202,7 @@ impl Member {
             _ = &mut self.task => {}
             () = last_fetches::extend_handovers(&self.node, deadline, &self.handover_end_ms) => {}
         }
-        last_fetches::wait(&self.node, deadline).await + given_up.load(Ordering::Relaxed)
+        last_fetches::wait(&self.node, deadline).await + abandoned.load(Ordering::Relaxed)
     }
 
     /// Returns when another process has registered with this broker's id. The metadata identify brokers only by id, so both processes would

@@ -130,7 +130,7 @@ enum MainError {
         "this node has stopped before its followers had caught up, so up to {0} records that were acknowledged with acks=1 may be lost. Its \
          log names the partitions"
     )]
-    GivenUp(i64),
+    Abandoned(i64),
 }
 
 /// A service that is embedded in the broker's process. It starts after the client listeners, and stops before them.
@@ -363,9 +363,13 @@ async fn serve(
     stop.exit_on_next();
     drop(ready_file);
     companion.shutdown().await;
-    let given_up = broker.shutdown().await;
+    let abandoned = broker.shutdown().await;
     tracing::info!("stopped");
-    if given_up > 0 { Err(MainError::GivenUp(given_up)) } else { Ok(()) }
+    if abandoned > 0 {
+        Err(MainError::Abandoned(abandoned))
+    } else {
+        Ok(())
+    }
 }
 
 /// Waits until brokers of a different cluster register in the same ZooKeeper, and returns that error. Without `guard` it returns `None`.

@@ -252,9 +252,9 @@ async fn run(settings: Settings, disk: FaultyDisk, stop: CancellationToken, has_
         failure = broker.failed() => bail!(failure),
         () = broker.superseded() => bail!("another process has registered with its id"),
     }
-    let given_up = broker.shutdown().await;
-    if given_up > 0 {
-        trace::line(format_args!("exits with 1, and has given up {given_up} records"));
+    let abandoned = broker.shutdown().await;
+    if abandoned > 0 {
+        trace::line(format_args!("exits with 1, and has given up {abandoned} records"));
     }
     trace::line(format_args!("has shut down"));
     Ok(())

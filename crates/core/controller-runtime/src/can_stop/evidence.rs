@@ -40,11 +40,11 @@ pub(super) async fn collect(
             let response = match id.0 == controller.config.node_id {
                 true => readiness(controller, image.broker(id)?.epoch, &peers, unwritable.clone()).await,
                 false => {
-                    let question = NodeQuestion {
+                    let query = NodeQuestion {
                         readiness_with: peers,
                         ..NodeQuestion::default()
                     };
-                    ask(controller, image, id, question).await?.readiness.pop()?
+                    ask(controller, image, id, query).await?.readiness.pop()?
                 }
             };
             Some((id, response))
@@ -53,12 +53,12 @@ pub(super) async fn collect(
     // A broker that shares no ISR has nobody to hand over to.
     let has_peers = !requests.is_empty();
     let backlog = async {
-        let question = NodeQuestion {
+        let query = NodeQuestion {
             with_backlog: true,
             ..NodeQuestion::default()
         };
         Some(
-            Box::pin(ask(controller, image, has_peers.then_some(stopping)?, question))
+            Box::pin(ask(controller, image, has_peers.then_some(stopping)?, query))
                 .await?
                 .backlog_ms,
         )
@@ -72,12 +72,12 @@ pub(super) async fn collect(
     evidence
 }
 
-async fn ask(controller: &ControllerClient, image: &ClusterImage, id: BrokerId, question: NodeQuestion) -> Option<NodeReport> {
+async fn ask(controller: &ControllerClient, image: &ClusterImage, id: BrokerId, query: NodeQuestion) -> Option<NodeReport> {
     let mut request = DescribeLogDirsRequest {
         topics: Some(Vec::new()),
         ..DescribeLogDirsRequest::default()
     };
-    attach(&question, &mut request.unknown_tagged_fields).ok()?;
+    attach(&query, &mut request.unknown_tagged_fields).ok()?;
     let call = async { connect(controller, image, id).await?.call(&request).await.ok() };
     let response = timeout(response_timeout(controller), call).await.ok()??;
     attached::<NodeReport>(&response.unknown_tagged_fields).ok()?

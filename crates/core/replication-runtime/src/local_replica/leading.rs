@@ -101,7 +101,7 @@ impl LocalReplica {
         let is_replaced = assignment.leader_epoch > state.role().leader_epoch() && next != self.services.me && !next.is_none();
         let records = leader.records_missing_on(next);
         if is_replaced && (leader.is_handing_over() || self.services.is_closing()) && records > 0 {
-            self.services.given_up_records.fetch_add(records, Ordering::Relaxed);
+            self.services.abandoned_records.fetch_add(records, Ordering::Relaxed);
             tracing::warn!(
                 "{}-{}: the hand-over did not finish; broker {next} leads, and may lack up to {records} records that were acknowledged with \
                  acks=1",

@@ -75,6 +75,12 @@ pub(super) async fn build(broker: &BrokerState, ctx: &RequestContext, request: &
             .validation
             .push(broker.schema_registry.validators.report(&broker.quorum.image(), topic).await);
     }
+    hide_topics(broker, ctx, request, &mut report);
+    report
+}
+
+/// Removes what the caller may not know of topics.
+fn hide_topics(broker: &BrokerState, ctx: &RequestContext, request: &NodeQuestion, report: &mut NodeReport) {
     if let Some(authorizer) = broker.authorizer.for_request(ApiKey::DescribeLogDirs, ctx) {
         let sees = |topic: &str| authorizer.may_uncached(Operation::Describe, ResourceType::Topic, topic);
         report.topics.retain(|topic| sees(&topic.name));
@@ -90,7 +96,6 @@ pub(super) async fn build(broker: &BrokerState, ctx: &RequestContext, request: &
         }
         report.senders.retain(|sender| sees(&sender.topic));
     }
-    report
 }
 
 async fn of_lost_records(broker: &BrokerState, ctx: &RequestContext, request: &NodeQuestion) -> NodeReport {

@@ -36,8 +36,8 @@ impl World {
         for connection in self.servers[member].end_leases() {
             self.checker.count("LeaseEnded", 0);
             let index = self.connections[&connection].client;
-            let is_there = !self.clients[index].is_dead && self.clients[index].connection == Some(connection);
-            demand!(!(is_calm && is_there), "client {index} is disconnected without a fault");
+            let exists = !self.clients[index].is_dead && self.clients[index].connection == Some(connection);
+            demand!(!(is_calm && exists), "client {index} is disconnected without a fault");
         }
         self.carry_out(member);
         Ok(())
