@@ -211,12 +211,14 @@ fn a_tombstone_of_one_side_deletes_no_value_of_the_other() {
 
 #[test]
 fn equal_batches_differ_if_only_one_side_lists_their_transaction_as_aborted() {
-    let log = &[
-        &in_transaction(0, "a=1"),
-        &marker(1, false),
-        &in_transaction(2, "a=2"),
-        &marker(3, true),
-    ][..];
+    let batches = [
+        in_transaction(0, "a=1"),
+        marker(1, false),
+        in_transaction(2, "a=2"),
+        marker(3, true),
+    ];
+    let batches = batches.each_ref();
+    let log = &batches[..];
     let against_source = |ours| compare_reads(false, [(log, ours), (log, aborting(&[0]))]);
     assert_eq!([aborting(&[0]), Outcomes::default()].map(against_source), [Ok(2); 2]);
     assert_eq!(against_source(aborting(&[])), Err(Difference::Outcome(Offset(0))));

@@ -88,6 +88,7 @@ fn of_brokers() -> Vec<MetadataRecord> {
             runs_schema_registry: false,
             unfenced_epoch: 0,
             directories: Vec::new(),
+            is_redundant: false,
             unknown_tagged_fields: TaggedFields::default(),
         }
         .into(),
@@ -96,6 +97,7 @@ fn of_brokers() -> Vec<MetadataRecord> {
             broker_epoch: 2,
             fenced: -1,
             in_controlled_shutdown: 1,
+            is_redundant: false,
             unknown_tagged_fields: TaggedFields::default(),
         }
         .into(),
@@ -355,6 +357,7 @@ fn the_log_bounds_of_0_7_0_are_read_and_ignored() {
                 broker_epoch: 2,
                 fenced: 1,
                 in_controlled_shutdown: 0,
+                is_redundant: false,
                 unknown_tagged_fields: tagged(&[(2, &bounds)]),
             }
             .into(),

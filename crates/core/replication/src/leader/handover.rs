@@ -92,7 +92,7 @@ impl Leader {
     }
 
     /// The offset up to which the in-sync follower `id` is known to have the log.
-    fn confirmed_by(&self, id: BrokerId) -> Offset {
+    pub fn confirmed_by(&self, id: BrokerId) -> Offset {
         self.end_of(id).unwrap_or(self.high_watermark)
     }
 

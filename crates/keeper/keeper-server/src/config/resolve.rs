@@ -355,7 +355,6 @@ fn machine(raw: &mut RawConfig, tick_ms: i64, auth: AuthConfig) -> dohle_keeper:
         ttl_nodes: raw.flag("extendedTypesEnabled", default.ttl_nodes),
         reconfig: raw.flag("reconfigEnabled", default.reconfig),
         auth,
-        ..default
     }
 }
 
