@@ -54,6 +54,9 @@ def test_the_last_in_sync_replica_warns_when_it_starts_after_a_crash(tmp_path: P
     other.kill()
     cluster.wait("one replica is in sync", lambda: cluster.partitions("t", [last.id])[0].isr == {last.id})
     cluster.write("t", b"alone")
+    metadata_log = cluster.controllers[1].data / "__cluster_metadata-0" / f"{0:020}.log"
+    dump = ("dump-log", "--cluster-metadata-decoder", "--files", str(metadata_log))
+    cluster.wait("no election needs the other", lambda: '"isRedundant":true' in dohle(*dump, check=False).stdout)
     last.kill()
     last.start()
     cluster.wait("the leader warns", lambda: "t-0: acknowledged records may be missing" in last.said())
