@@ -365,10 +365,9 @@ async fn serve(
     companion.shutdown().await;
     let abandoned = broker.shutdown().await;
     tracing::info!("stopped");
-    if abandoned > 0 {
-        Err(MainError::Abandoned(abandoned))
-    } else {
-        Ok(())
+    match abandoned {
+        0 => Ok(()),
+        records => Err(MainError::Abandoned(records)),
     }
 }
 

@@ -74,8 +74,8 @@ fn check_equal(shared: &Shared) {
         } else {
             0
         };
-        let kept_start = |log: &Log| (topic == EVENTS).then_some(log.start);
-        let [here, there] = [ours, theirs].map(|log| (kept_start(log), log.end, contents(&history, topic, log, start)));
+        let events_start = |log: &Log| (topic == EVENTS).then_some(log.start);
+        let [here, there] = [ours, theirs].map(|log| (events_start(log), log.end, contents(&history, topic, log, start)));
         if here != there {
             trace::fail(format!("the logs differ after a failback: {partition} is {here:?}, not {there:?}"));
         }
