@@ -207,7 +207,7 @@ fn healing_needs_no_report_of_the_dead_broker_and_shows_its_progress() {
 fn a_lost_replica_is_dropped_only_once_the_others_have_synced() {
     let mut world = healing();
     world.set_up(3, false);
-    world.set_isr(0, vec![2, 4]);
+    world.set_isr_without_syncs(0, vec![2, 4]);
     world.stall(3);
     assert_eq!(world.replicas(), [[4, 2, 3, 1]]);
     assert!(world.partition(0).awaits_syncs());

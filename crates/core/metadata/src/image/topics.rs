@@ -414,7 +414,7 @@ impl PartitionImage {
         let is_only_original = |among: &[BrokerId]| among.iter().filter(|id| !self.adding_replicas.contains(id)).eq([&replica]);
         let is_only_target = self
             .target_replicas()
-            .filter(|id| *id == replica || self.isr.contains(id))
+            .filter(|id| *id == replica || self.isr.contains(id) || self.adding_replicas.contains(id))
             .eq([replica]);
         self.is_reassigning()
             && !mutant_is(Mutant::RemovedBeforeSync)

@@ -305,6 +305,11 @@ impl World {
     }
 
     pub(super) fn set_isr(&mut self, partition_index: i32, new_isr: Vec<i32>) {
+        self.set_isr_without_syncs(partition_index, new_isr);
+        self.confirm_syncs(partition_index);
+    }
+
+    pub(super) fn set_isr_without_syncs(&mut self, partition_index: i32, new_isr: Vec<i32>) {
         let known = self.partition(partition_index);
         let (broker_id, leader_epoch, partition_epoch) = (known.leader.0, known.leader_epoch.0, known.partition_epoch);
         new_isr.iter().for_each(|id| self.machine(*id).logs.extend([partition_index]));
@@ -329,7 +334,6 @@ impl World {
             topics,
             ..Default::default()
         }));
-        self.confirm_syncs(partition_index);
     }
 
     /// The target replicas confirm their syncs, if a reassignment awaits them.
