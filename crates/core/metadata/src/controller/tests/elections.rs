@@ -100,6 +100,8 @@ fn each_further_loss_is_reported_before_the_partition_has_recovered() {
     assert!(!is_reported(&|cluster| {
         kill(cluster, 3);
         cluster.register(3, 903).unwrap();
+        show(cluster, 1, INTACT, (0, 5));
+        show(cluster, 2, INTACT, (0, 5));
     }));
     assert!(is_reported(&|cluster| show(cluster, 3, INTACT, (0, 10))));
 }

@@ -120,12 +120,15 @@ fn a_lone_leader_of_level_7_is_compared_with_all_replicas_until_it_has_released_
         if releases {
             release_all(&mut cluster);
         }
+        cluster.fence(2);
+        for id in [1, 3] {
+            unclean_recovery::confirm_sync_for(&mut cluster, id, 2);
+        }
         kill(&mut cluster, 1);
         cluster.register(1, 901).unwrap();
         if raises_after_crash {
             raise_metadata_level(&mut cluster);
         }
-        cluster.fence(2);
         show(&mut cluster, 1, INTACT, (0, 5));
         show(&mut cluster, 3, INTACT, (0, 4));
         assert_eq!(cluster.led("t").0, if releases { 1 } else { -1 }, "{case}");

@@ -55,7 +55,11 @@ fn after_a_crash_others_count_as_in_sync() {
     let mut cluster = Cluster::of(3);
     cluster.on_replicas(&[1, 2, 3]);
     cluster.set_topic_config("t", "min.insync.replicas", "2");
-    for id in [3, 2, 1] {
+    kill(&mut cluster, 3);
+    for id in [2, 1] {
+        unclean_recovery::confirm_sync_for(&mut cluster, id, 3);
+    }
+    for id in [2, 1] {
         kill(&mut cluster, id);
     }
     assert_eq!(cluster.holders("t"), [vec![1], vec![2], vec![]]);

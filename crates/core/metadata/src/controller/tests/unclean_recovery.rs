@@ -239,7 +239,7 @@ fn a_replica_outside_the_isr_is_waited_for_unless_all_others_have_synced_since_i
     }
 }
 
-fn confirm_sync_for(cluster: &mut Cluster, id: i32, fenced: i32) {
+pub(super) fn confirm_sync_for(cluster: &mut Cluster, id: i32, fenced: i32) {
     let heartbeat = BrokerHeartbeatRequest {
         broker_id: id,
         broker_epoch: cluster.epoch(id),
