@@ -70,6 +70,8 @@ fn the_only_running_replica_of_two_restarts_alone() {
         partition.write(0..50);
         cluster.stop(3);
         partition.write(50..100);
+        // Broker 2 confirms with its next heartbeats that it has synced what broker 3 has.
+        sleep(secs(1));
         cluster.crash(2);
         cluster.restart(2);
         assert_goes_on_after(&partition, 100);

@@ -11,7 +11,7 @@ pub(super) const FAILS: &str = "exits with 1";
 const STOP_MAX: Duration = secs(50);
 const CAN_STOP: &str = "cluster can-stop --id 2 --accept-unavoidable";
 
-/// Broker 2 has acknowledged `count` records, of which its followers fetch two per second.
+/// Broker 2 has acknowledged `count` records, of which its followers fetch ten per second.
 fn behind_a_burst(count: i64) -> (Cluster, Partition) {
     let cluster = three_brokers().set("replica.fetch.max.bytes", "1024").start();
     let partition = cluster.topic("t").on(&BROKERS).create();
@@ -32,7 +32,7 @@ fn time_of_stop(cluster: &Cluster) -> Duration {
 fn a_stop_waits_for_followers_that_make_progress_even_if_they_leave_the_isr() {
     for has_controller in [true, false] {
         simulate(move || {
-            let (cluster, partition) = behind_a_burst(90);
+            let (cluster, partition) = behind_a_burst(420);
             if !has_controller {
                 cluster.crash(1);
             }
@@ -43,8 +43,8 @@ fn a_stop_waits_for_followers_that_make_progress_even_if_they_leave_the_isr() {
                 cluster.restart(1);
             }
             assert_ne!(partition.leader(), 2);
-            partition.write([90]);
-            assert_eq!(partition.read_numbers(), Vec::from_iter(-1..=90));
+            partition.write([420]);
+            assert_eq!(partition.read_numbers(), Vec::from_iter(-1..=420));
         });
     }
 }
@@ -52,7 +52,7 @@ fn a_stop_waits_for_followers_that_make_progress_even_if_they_leave_the_isr() {
 #[test]
 fn a_longer_backlog_is_refused_by_can_stop_and_makes_a_stop_fail_at_its_time_limit() {
     simulate(|| {
-        let (cluster, _) = behind_a_burst(200);
+        let (cluster, _) = behind_a_burst(1000);
         assert_contains(&cluster.dohle(CAN_STOP).failure(), "the followers of broker 2 need about");
         let time = time_of_stop(&cluster);
         assert!((STOP_MAX..STOP_MAX + PAUSE_MAX).contains(&time), "{time:?}");
@@ -63,11 +63,11 @@ fn a_longer_backlog_is_refused_by_can_stop_and_makes_a_stop_fail_at_its_time_lim
 #[test]
 fn can_stop_accepts_a_backlog_that_a_stop_waits_for() {
     simulate(|| {
-        let (cluster, partition) = behind_a_burst(35);
+        let (cluster, partition) = behind_a_burst(150);
         cluster.dohle(CAN_STOP).success();
         cluster.stop(2);
-        partition.write([35]);
-        assert_eq!(partition.read_numbers(), Vec::from_iter(-1..=35));
+        partition.write([150]);
+        assert_eq!(partition.read_numbers(), Vec::from_iter(-1..=150));
     });
 }
 
