@@ -76,7 +76,7 @@ fn status_does_not_call_a_cluster_well_that_has_lost_unsynced_records() {
             restart_cleanly(&cluster);
             assert_contains(&cluster.dohle("status").success(), "The cluster is well.");
             partition.write(5..10);
-            fail_power(&cluster, "t-0");
+            fail_power(&cluster, "");
             assert_eq!(partition.read_numbers(), Vec::from_iter(0..5));
             let status = cluster.dohle("status").success();
             assert!(

@@ -25,7 +25,7 @@ fn a_copy_keeps_the_records_that_a_restore_of_its_source_has_lost() {
         assert!(load.restore_after(secs(60)));
         assert_eq!(original.read_numbers(), Vec::from_iter(0..5));
         original.write(100..110);
-        wait_for_copy(&target, "t", &json!({"state": "failed"}));
+        wait_for_copy(&target, "t", &json!({"state": "stalled"}));
         target.dohle(PROMOTE).failure();
         target.dohle("mirror failover m").success();
         assert_eq!(target.partition("t", 0).read_numbers(), Vec::from_iter(0..10));

@@ -9,7 +9,7 @@ use dohle_sim_nodes::{ClusterBuilder, network};
 
 use super::*;
 
-const CLEANED: &str = "log cleaner: cleaned a log";
+const CLEANED: &str = "log cleaner: cleaned a log topic=t ";
 const COPIED_AGAIN: &str = "and is copied again";
 const NEVER_MS: &str = "86400000";
 const COMPACT: (&str, &str) = ("cleanup.policy", "compact");
@@ -152,6 +152,8 @@ fn fail_over_after_a_commit(setting: (&'static str, &'static str), has_marker: b
     wait_until("the first segment is compacted or uploaded", || {
         main.log(1).contains(CLEANED) || log.offset(at::LATEST_TIERED) > 0
     });
+    // The second segment is not to be uploaded, not even after the restart.
+    log.alter_topic(&[("remote.copy.lag.ms", NEVER_MS)]).unwrap();
     put(&log, &main.producer(&[]), 0..1, "lost");
     main.crash(1);
     standby.dohle("mirror failover m").success();
