@@ -105,7 +105,11 @@ fn transactions_end_in_a_partition_whose_every_commit_takes_seconds() {
         let cluster = with_late_fencing(4).set("transaction.state.log.num.partitions", "1").start();
         use_transactions_v1(&cluster);
         let distant = cluster.topic("distant").on(&[3, 4]).create();
-        let writer = cluster.producer(&[("transactional.id", "writer"), ("request.timeout.ms", "30000")]);
+        let writer = cluster.producer(&[
+            ("transactional.id", "writer"),
+            ("request.timeout.ms", "30000"),
+            ("delivery.timeout.ms", "60000"),
+        ]);
         cluster.partition("__transaction_state", 0).move_to(&[2]);
         network::set_delay(3, 4, millis(400));
         for value in ["first", "second", "third"] {
