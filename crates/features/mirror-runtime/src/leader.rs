@@ -169,6 +169,7 @@ impl Leader {
         if partition.topic.state().is_stopping() {
             return self.seal(partition, state).map(|()| Step::Wait);
         }
+        state.wanted.was_compacted |= partition.replica.inspect(|log| log.config().compact) == Ok(true);
         state.progress.advance(log.high_watermark.0);
         store_progress_if_due(state);
         match snapshot {

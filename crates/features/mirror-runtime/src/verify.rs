@@ -73,6 +73,7 @@ async fn verify_partition(
         result.error = Some("the log still ends with local records".to_owned());
         return;
     }
+    let may_be_compacted = may_be_compacted || result.stored.was_compacted;
     let is_compacted = may_be_compacted || partition.replica.inspect(|log| log.config().compact || log.cleaned_to().is_some()) != Ok(false);
     match compare(source, metadata, partition, is_compacted).await {
         Ok(equal) => (result.verified_records, result.checksum) = (equal.records, equal.checksum.cast_signed()),

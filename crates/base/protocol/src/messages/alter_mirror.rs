@@ -248,6 +248,9 @@ pub struct MirrorPartition {
     /// The source's high watermark at `synced_ms`. A log that ends below it has lost records since.
     #[field(tag = 4)]
     pub synced_offset: i64,
+    /// The copy has had the policy `compact`, so it may lack superseded records, whatever its policy is now.
+    #[field(tag = 5)]
+    pub was_compacted: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -63,6 +63,28 @@ fn fail_back(main: &Cluster, standby: &Cluster) {
     create_mirror(standby, main, "--failback");
 }
 
+#[test]
+fn verify_allows_for_compaction_that_has_been_turned_off() {
+    simulate(|| {
+        let (main, standby) = (eager(1).start(), eager(1).set("log.cleaner.enable", "false").start());
+        let log = create(&main, COMPACT);
+        create_mirror(&main, &standby, "");
+        let producer = main.producer(&[]);
+        (0..3).for_each(|_| put(&log, &producer, 0..2, "value"));
+        wait_until("the source has compacted", || log.records().len() < 6);
+        wait_for_end(&standby, 6);
+        log.alter_topic(&[("cleanup.policy", "delete")]).unwrap();
+        wait_until("the copy has the new policy", || {
+            standby
+                .dohle("topics --describe --topic t")
+                .success()
+                .contains("cleanup.policy=delete")
+        });
+        assert_eq!(standby.partition("t", 0).records().len(), 6);
+        standby.dohle("mirror verify m").success();
+    });
+}
+
 /// The failback stops, and its advice gives the main site the standby's records.
 #[track_caller]
 fn assert_refused(main: &Cluster, standby: &Cluster) {
