@@ -25,6 +25,10 @@ pub(super) struct Plan {
     pub(super) clients_die_every_ms: Option<i64>,
     /// Between the steps of a client, now and then.
     pub(super) think_ms_max: i64,
+    /// The coordinator loads again on its node while it has markers in flight, as after a change of its replicas.
+    pub(super) reload_per_mille: u32,
+    /// A marker waits behind others on its connection, but not until it times out.
+    pub(super) queued_per_mille: u32,
 }
 
 impl Plan {
@@ -48,6 +52,8 @@ impl Plan {
             coordinator_changes_every_ms: often(random, 500, 5_000),
             clients_die_every_ms: often(random, 500, 5_000),
             think_ms_max: *random.pick(&[0, 100, 2_000]),
+            reload_per_mille: *random.pick(&[0, 0, 200]),
+            queued_per_mille: *random.pick(&[0, 300]),
         }
     }
 }

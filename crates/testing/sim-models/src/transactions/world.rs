@@ -116,6 +116,7 @@ enum Event {
     },
     CoordinatorLost,
     CoordinatorLoaded,
+    CoordinatorReloads,
     LeaderLost,
     LeaderElected(usize),
     ClientDies,
@@ -224,7 +225,15 @@ impl World {
             Event::Timers { incarnation } => self.on_timers(incarnation),
             Event::CoordinatorLost | Event::LeaderLost | Event::ClientDies if self.is_healed => {}
             Event::CoordinatorLost => self.lose_coordinator(),
-            Event::CoordinatorLoaded => return self.load(),
+            Event::CoordinatorLoaded => {
+                self.load()?;
+                self.again(self.plan.coordinator_changes_every_ms, Event::CoordinatorLost);
+            }
+            Event::CoordinatorReloads if self.is_healed || self.coordinator.shard.is_none() => {}
+            Event::CoordinatorReloads => {
+                self.coordinator.lose(false, &mut self.random);
+                return self.load();
+            }
             Event::LeaderLost => self.lose_leader(),
             Event::LeaderElected(partition) => {
                 self.partitions[partition].elect_leader(self.next_number, self.mutant);
@@ -538,7 +547,6 @@ impl World {
             let decision = shard.on_loaded(now_ms);
             self.decide(decision);
         }
-        self.again(self.plan.coordinator_changes_every_ms, Event::CoordinatorLost);
         Ok(())
     }
 
@@ -572,6 +580,9 @@ impl World {
                     };
                     for partition in partitions {
                         self.send_marker(&id, partition.partition as usize, marker, committed);
+                    }
+                    if self.random.chance(self.plan.reload_per_mille) {
+                        self.queue.after(1, Event::CoordinatorReloads);
                     }
                 }
             }

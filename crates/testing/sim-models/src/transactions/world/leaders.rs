@@ -32,6 +32,11 @@ impl World {
             marker,
             committed,
         };
+        if !self.is_healed && self.random.chance(self.plan.queued_per_mille) {
+            let free_at_ms = self.queue.now_ms() + self.random.between(0..=REQUEST_TIMEOUT_MS / 2);
+            let last_ms = self.connections.entry(connection).or_default();
+            *last_ms = free_at_ms.max(*last_ms);
+        }
         self.send_on(connection, Event::Mark(call));
         let result = MarkerResult::Refused(ErrorCode::RequestTimedOut);
         self.queue.after(REQUEST_TIMEOUT_MS, Event::Marked { number, result });
