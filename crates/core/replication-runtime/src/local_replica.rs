@@ -295,7 +295,9 @@ impl LocalReplica {
             }
             let failed = state.write_pending_unless_synced(state.storage.settings, assignment.replicas.len());
             let known_epoch = state.role().leader_epoch().max(state.storage.log.last_record_epoch());
-            state.storage.set_aside.on_assignment(assignment, known_epoch);
+            if state.storage.set_aside.on_assignment(assignment, known_epoch) {
+                state.clear_prefix();
+            }
             if !state.replica.is_leader() {
                 // Only leaders learn periodically which slow broker to keep out of the ISR, so tell a follower now, in case it is elected.
                 state.replica.set_demoted(self.services.demoted());

@@ -277,6 +277,44 @@ fn a_copy_goes_on_after_elections_and_restarts() {
 }
 
 #[test]
+fn an_unfinished_copy_begins_again_if_an_unclean_election_takes_the_records_that_it_relies_on() {
+    for (crashes, overlap) in [(false, 0), (true, 0), (true, 40)] {
+        simulate(move || {
+            let cluster = three_brokers();
+            cluster.stop(4);
+            cluster.configure(4, "replica.fetch.max.bytes", "300");
+            cluster.restart(4);
+            let log = compacted(&cluster, &[2, 3]);
+            log.alter_topic(&[("unclean.leader.election.enable", "true")]).unwrap();
+            (0..60).for_each(|key| put(&cluster, &log, &key.to_string(), Some(&"x".repeat(200))));
+            cluster.stop(3);
+            (0..overlap).for_each(|key| put(&cluster, &log, &format!("filler-{key}"), Some(&"x".repeat(200))));
+            put(&cluster, &log, "1", Some("lost"));
+            compact(&cluster, &log);
+            network::set_delay(2, 4, millis(250));
+            log.start_move_to(&[2, 3, 4]);
+            wait_for_copy_of(&cluster, &log, 10);
+            if overlap > 0 {
+                cluster.crash(4);
+                cluster.restart(4);
+                wait_for_copy_of(&cluster, &log, 64);
+            }
+            match crashes {
+                true => cluster.crash(4),
+                false => cluster.stop(4),
+            }
+            cluster.crash(2);
+            cluster.restart(3);
+            assert_eq!(log.leader(), 3);
+            cluster.restart(4);
+            log.wait_for_isr(&[3, 4]);
+            cluster.stop(3);
+            assert_eq!(entries(&log).len(), 60);
+        });
+    }
+}
+
+#[test]
 fn only_the_records_from_a_leader_that_has_not_applied_a_tombstone_are_copied_again() {
     for restarts in [false, true] {
         simulate(move || {

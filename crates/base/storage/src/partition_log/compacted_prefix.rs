@@ -31,6 +31,14 @@ impl PartitionLog {
         Ok(CompactedPrefix::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default())).unwrap_or_default())
     }
 
+    /// Empties the prefix durably.
+    pub fn clear_compacted_prefix(&self) -> Result<(), LogError> {
+        match self.read_compacted_prefix()? {
+            stored if stored.end > Offset::ZERO => self.write_compacted_prefix(CompactedPrefix::default(), stored),
+            _ => Ok(()),
+        }
+    }
+
     /// Replaces `stored`. It waits for the disk only if the prefix shrinks, because a lost extension claims nothing false.
     pub fn write_compacted_prefix(&self, prefix: CompactedPrefix, stored: CompactedPrefix) -> Result<(), LogError> {
         let (disk, path) = (self.dir.disk(), self.dir.path().join(COMPACTED_PREFIX));

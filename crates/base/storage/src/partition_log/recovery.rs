@@ -185,7 +185,7 @@ impl PartitionLog {
         let prefixes = self.recover_segments(verified_from, tail, losses_from)?;
         // A new log has no manifest yet, and only the gaps that were just found in its one segment.
         if self.manifest.exists() || tail.writer != Writer::Dohle {
-            self.gaps.extend_to(manifest.gaps_end.min(self.log_end));
+            self.gaps.restore(manifest.gaps_end, self.log_end);
         }
         let synced = self.log_end.min(tail.synced_end());
         self.durability = Durability::of_found_log(synced, intact);

@@ -123,19 +123,13 @@ impl LocalReplica {
     ) -> FetcherStep {
         let has_records = !records.is_empty();
         let first_batch = has_records.then(|| BatchHeader::parse(&records).ok()).flatten();
-        let records = match result {
-            FetchResult::Records { high_watermark, .. } if has_records => Some(FetchedRecords {
-                records,
-                leader_high_watermark: high_watermark,
-                now,
-            }),
-            _ => None,
-        };
+        let records = has_records.then_some(FetchedRecords { records, now });
         let mut effects = Vec::new();
         let (step, to_set_aside, leader_epoch) = {
             let Ok(mut guard) = self.lock() else { return FetcherStep::Ignore };
             let state = &mut *guard;
             let was_empty = state.is_log_empty();
+            let is_copy_invalid = state.storage.set_aside.may_invalidate_copy(&state.storage.log);
             let step = state
                 .replica
                 .on_fetch_response(&mut state.storage, token, result, records, &mut effects);
@@ -146,6 +140,8 @@ impl LocalReplica {
                     self.on_replicated(first_batch, high_watermark, state.storage.log.log_end_offset());
                 }
                 let is_lagging = lag > 0;
+                state.storage.needs_copy |= is_copy_invalid;
+                state.storage.log.inherit_compaction(high_watermark);
                 state.storage.set_aside.on_log_confirmed();
                 if !is_lagging {
                     self.on_caught_up(state, now);

@@ -15,6 +15,8 @@ use super::{LocalReplica, State};
 pub(super) struct SetAsideState {
     /// Whether the leader may have been elected uncleanly. Records above the local high watermark may then have been committed too.
     distrusts_leader: bool,
+    /// Whether a leader epoch has begun since this log was last known to be a prefix of the leader's.
+    has_new_leader: bool,
     /// The records that must be saved before a refused truncation is retried.
     pending: Option<Box<SetAside>>,
     /// The offset range already copied to a folder for the operator, so that a retry of the truncation does not copy it again.
@@ -22,15 +24,26 @@ pub(super) struct SetAsideState {
 }
 
 impl SetAsideState {
-    /// Notes whether an election since `known_epoch`, the last epoch that this replica has seen, may have been unclean.
-    pub(super) fn on_assignment(&mut self, assignment: &Assignment, known_epoch: LeaderEpoch) {
+    /// Notes whether an election since `known_epoch`, the last epoch that this replica has seen, may have been unclean, and returns that.
+    pub(super) fn on_assignment(&mut self, assignment: &Assignment, known_epoch: LeaderEpoch) -> bool {
         let elections = assignment.leader_epoch.0.saturating_sub(known_epoch.0);
-        self.distrusts_leader |= assignment.is_recovering || !(0..=assignment.clean_epochs).contains(&elections);
+        let may_be_unclean = assignment.is_recovering || !(0..=assignment.clean_epochs).contains(&elections);
+        self.distrusts_leader |= may_be_unclean;
+        self.has_new_leader |= elections != 0;
+        may_be_unclean
+    }
+
+    /// Whether the leader may lack records that an unfinished copy of a compacted log relies on. A mirror rewinds in any new epoch.
+    pub(super) fn may_invalidate_copy(&self, log: &PartitionLog) -> bool {
+        match log.config().mirrored {
+            true => self.has_new_leader && log.relies_on_later_records() == Some(true),
+            false => self.distrusts_leader && log.relies_on_later_records() != Some(false),
+        }
     }
 
     /// Trusts the leader again, once this log is known to be a prefix of the leader's.
     pub(super) fn on_log_confirmed(&mut self) {
-        self.distrusts_leader = false;
+        (self.distrusts_leader, self.has_new_leader) = (false, false);
     }
 
     pub(super) fn on_truncated(&mut self) {

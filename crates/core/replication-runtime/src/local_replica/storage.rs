@@ -53,7 +53,6 @@ pub(super) struct LeaderBatch<'a> {
 
 pub(super) struct FetchedRecords {
     pub(super) records: Bytes,
-    pub(super) leader_high_watermark: Offset,
     pub(super) now: Instant,
 }
 
@@ -361,7 +360,6 @@ impl ReplicaLog for ReplicaStorage {
         self.location.directory.disk().io_budget().record_append(fetched.records.len());
         let appended = with_inline_writes(true, || self.append_fetched(fetched.records, leader_epoch));
         let info = appended.map_err(|error| self.on_follower_error(&error))?;
-        self.log.inherit_compaction(fetched.leader_high_watermark);
         self.has_logged_error = false;
         self.schedule_flush(fetched.now);
         if info.rolled {

@@ -123,6 +123,20 @@ impl State {
         Ok(())
     }
 
+    /// After an unclean election, new tombstones can get offsets below the tombstone offset, and the prefix has not seen those.
+    pub(super) fn clear_prefix(&mut self) {
+        self.tombstones.prefix = None;
+        if self.storage.log.config().compact
+            && let Err(error) = self.storage.log.clear_compacted_prefix()
+        {
+            tracing::warn!("{error}");
+            self.storage.location.directory.report(&error);
+            // The next copied records try again.
+            let (known, stored) = (CompactedPrefix::default(), CompactedPrefix { end: END, cleaned_to: END });
+            self.tombstones.prefix = Some(Prefix { known, stored });
+        }
+    }
+
     pub(super) fn is_log_empty(&self) -> bool {
         self.storage.log.log_start_offset() >= self.storage.log.log_end_offset()
     }
@@ -198,7 +212,8 @@ impl LocalReplica {
     /// The end of the part of a stale log that need not be copied again, if there is one.
     fn retained_end(&self, state: &State) -> Option<Offset> {
         let (prefix, log) = (state.tombstones.prefix?.known, &state.storage.log);
-        let is_inside = log.log_start_offset() < prefix.end && prefix.end < log.log_end_offset();
+        // A mirror's follower cannot tell this truncation from a rewind.
+        let is_inside = log.log_start_offset() < prefix.end && prefix.end < log.log_end_offset() && !log.config().mirrored;
         (is_inside && prefix.cleaned_to >= self.tombstone_offset()).then_some(prefix.end)
     }
 
