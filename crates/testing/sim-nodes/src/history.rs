@@ -143,6 +143,10 @@ impl History {
         self.records[id].offset.take_if(|known| *known == offset);
     }
 
+    pub(crate) fn has_lost_records_of(&self, topic: &str) -> bool {
+        self.lost_offsets.iter().any(|(partition, _)| *partition.topic == *topic)
+    }
+
     /// Whether faults have ever destroyed all copies of a record of the partition below this offset.
     pub(crate) fn has_lost_record_below(&self, partition: &TopicPartition, offset: i64) -> bool {
         self.lost_offsets.iter().any(|(other, lost)| other == partition && *lost < offset)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use dohle_client::{Admin, TopicPartition};
 use dohle_sim_core::violation::{Violation, demand};
 
@@ -13,6 +13,9 @@ use crate::tables::{Table, Tables, version_hint};
 use crate::time::secs;
 use crate::topics::{self, ARCHIVE, EVENTS, METRICS, TABLE, TRACES};
 use crate::{audit, trace};
+
+/// The length of a choice such as `continue:1a2b3c4d`.
+const CHOICE_LEN: usize = 17;
 
 pub(crate) fn topics_of(shared: &Shared) -> Vec<&'static str> {
     let mut all = topics::of(shared);
@@ -32,10 +35,50 @@ pub(super) async fn write(shared: &Shared) -> Result<()> {
             seen = hint;
         }
     };
-    tokio::select! {
-        result = Tables::new(&shared.cluster, &topics_of(shared)).write() => result,
-        never = report_progress => never,
+    let mut tables = Tables::new(&shared.cluster, &topics_of(shared));
+    if let Some(choice) = shared.table_resume.borrow().as_ref() {
+        tables = tables.set(&format!("table.{EVENTS}.resume"), choice);
     }
+    tokio::select! {
+        result = tables.write() => result,
+        never = report_progress => never,
+        choice = choice_after_a_loss(shared) => {
+            shared.table_resume.replace(Some(choice));
+            bail!("the operator restarts the writer of a stopped table")
+        }
+    }
+}
+
+/// Waits until the table of [`EVENTS`] has rightly stopped, and returns the setting with which it goes on, as the manual advises.
+async fn choice_after_a_loss(shared: &Shared) -> String {
+    loop {
+        tokio::time::sleep(secs(10)).await;
+        if !shared.history.borrow().has_lost_records_of(EVENTS) {
+            continue;
+        }
+        let described = Tables::new(&shared.cluster, &[EVENTS]).run("describe").await.stdout;
+        let choice = described.find("continue:").map(|start| &described[start..start + CHOICE_LEN]);
+        if let Some(choice) = choice.filter(|it| shared.table_resume.borrow().as_deref() != Some(*it))
+            && let Ok(table) = Table::read(EVENTS)
+            && let Ok(true) = has_stopped_after_a_loss(shared, EVENTS, &table, &described)
+        {
+            return choice.to_owned();
+        }
+    }
+}
+
+/// Fails if the table has stopped although faults have destroyed no record that it has passed.
+fn has_stopped_after_a_loss(shared: &Shared, topic: &str, table: &Table, described: &str) -> Result<bool> {
+    for (index, position) in table.checkpoint.positions.iter().enumerate() {
+        let partition = TopicPartition::new(topic, index as i32);
+        if described.contains(&format!("{partition} was truncated")) {
+            let has_lost = shared.history.borrow().has_lost_record_below(&partition, position.next);
+            ensure!(has_lost, "{partition} has lost nothing below {position:?}: {described}");
+            trace::count("tables: stopped after a loss of records");
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// An error means that the table is still behind. It may stop only if faults have destroyed a record that it has passed.
@@ -43,15 +86,10 @@ pub(crate) async fn check(shared: &Shared, admin: &Admin, topic: &str, logs: &Lo
     let tables = Tables::new(&shared.cluster, &[topic]);
     let described = tables.run("describe").await;
     let table = Table::read(topic)?;
-    for (index, position) in table.checkpoint.positions.iter().enumerate() {
-        let partition = TopicPartition::new(topic, index as i32);
-        if described.stdout.contains(&format!("{partition} was truncated")) {
-            let has_lost = shared.history.borrow().has_lost_record_below(&partition, position.next);
-            ensure!(has_lost, "{partition} has lost nothing below {position:?}: {described:?}");
-            shared.check(|history| compare(history, topic, &table, &Logs::new()));
-            trace::count("tables: stopped after a loss of records");
-            return Ok(());
-        }
+    let has_stopped_before = topic == EVENTS && shared.table_resume.borrow().is_some();
+    if has_stopped_after_a_loss(shared, topic, &table, &described.stdout)? || has_stopped_before {
+        shared.check(|history| compare(history, topic, &table, &Logs::new()));
+        return Ok(());
     }
     ensure!(described.status == 0 && described.stdout.contains("running"), "{described:?}");
     for (partition, log) in logs.iter().filter(|(partition, _)| *partition.topic == *topic) {
