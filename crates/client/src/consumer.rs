@@ -128,6 +128,8 @@ pub struct Consumer {
     partitions: BTreeMap<TopicPartition, Progress>,
     topics: BTreeMap<Arc<str>, KnownTopic>,
     avoids_skipping: bool,
+    /// The partition counts of the topics that `latest` may skip; `None` for all topics.
+    latest_limit: Option<BTreeMap<Arc<str>, usize>>,
     /// The group's assignment may have been made for a topic that has been recreated with other partitions.
     needs_rebalance: bool,
     /// Tasks, because a lookup takes several requests, and `poll` returns at once while other partitions have records.
@@ -161,6 +163,7 @@ impl Consumer {
             partitions: BTreeMap::new(),
             topics: BTreeMap::new(),
             avoids_skipping: false,
+            latest_limit: None,
             needs_rebalance: false,
             lookups: JoinSet::new(),
             next_lookup: 0,
@@ -189,6 +192,12 @@ impl Consumer {
     /// later, the consumer starts at the oldest record. Gaps are then left to the listener to report, and are not logged.
     pub fn avoid_skipping(&mut self) {
         self.avoids_skipping = true;
+    }
+
+    /// Limits `auto.offset.reset=latest` to these topics, each with its number of partitions. Any other partition without a committed
+    /// offset is read from its oldest record, such as one of a topic that matches the subscription later.
+    pub fn limit_latest_to(&mut self, partition_counts: BTreeMap<Arc<str>, usize>) {
+        self.latest_limit = Some(partition_counts);
     }
 
     /// Replaces the assignment and drops prefetched records. For consumers that have not subscribed.

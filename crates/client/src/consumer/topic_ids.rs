@@ -148,6 +148,11 @@ impl Consumer {
 
     /// Whether all records of the partition were written after reading began.
     pub(super) fn is_new(&self, partition: &TopicPartition) -> bool {
+        if let Some(counts) = &self.latest_limit
+            && partition.partition as usize >= counts.get(&partition.topic).copied().unwrap_or(0)
+        {
+            return true;
+        }
         self.topic_identity(&partition.topic).is_some_and(|identity| {
             identity.first_new_partition == 0 || (self.avoids_skipping && partition.partition >= identity.first_new_partition)
         })
