@@ -270,3 +270,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Sink {{ $labels.sink }} of {{ $labels.instance }} has written dead letters. Fix their cause, and run dohle agent replay."
+
+      - alert: AgentUndecodableRecords
+        expr: rate(dohle_agent_source_dead_letters_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Source {{ $labels.source }} of {{ $labels.instance }} has written records that it cannot decode to its dead letters."

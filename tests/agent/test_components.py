@@ -111,4 +111,6 @@ def test_binary_passes_a_topic_and_a_line_of_ten_megabytes_holds_up_nothing(node
     append_lines(tmp_path / "app.log", ["ne"])
     soon(lambda: len(written(out)) == 3, WAIT_S, agent)
     assert sorted(written(out)) == sorted([b"first", binary, b"half a line"])
-    assert [len(letter["body"]) for letter in agent.dead_letters()] == [10_000_000]
+    with Consumer({"bootstrap.servers": node.address, "group.id": f"{topic}-letters"}) as consumer:
+        consumer.assign([TopicPartition(f"{topic}.c1.dead-letters", 0, 0)])
+        assert len(consumer.poll(WAIT_S).value()) == 10_000_000

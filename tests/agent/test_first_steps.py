@@ -90,11 +90,10 @@ def test_headers_and_paths_name_the_machine(
 @pytest.mark.parametrize("spelling", ["127.0.0.1", "[::ffff:127.0.0.1]"], ids=["same", "other"])
 def test_the_check_and_the_log_name_a_loop(node: Node, topic: str, make_agent: Callable[..., Agent], spelling: str) -> None:
     """With another spelling of the address, only the cluster's id shows that the records return."""
-    for name in (topic, f"{topic}-copy"):
-        dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", name)
+    dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", topic)
     source = {"type": "kafka", "kafka.bootstrap.servers": node.address, "kafka.topics": topic, "kafka.consumer.group.id": topic}
-    sink = {"type": "kafka", "kafka.bootstrap.servers": f"{spelling}:{node.port}", "kafka.topic": f"{topic}-copy"}
-    cure = "set allowTopicOverride=false for k1, or setTopicHeader=false for r1"
+    sink = {"type": "kafka", "kafka.bootstrap.servers": f"{spelling}:{node.port}", "kafka.topic": topic}
+    cure = "give the sink a topic that the source does not read"
     expect_check(0, cure, sink, source=source)
     agent = make_agent(*pipeline(source, {"type": "memory"}, sink)).start()
     poll("the log names the loop", lambda: cure in agent.log(), WAIT_S, explain=agent.log)

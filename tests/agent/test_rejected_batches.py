@@ -78,7 +78,7 @@ def test_a_log_channel_does_the_same(node: Node, topic: str, make_agent: Callabl
         WAIT_S,
     )
     assert stored(node, topic) == OTHERS
-    assert [letter["body"] for letter in agent.dead_letters()] == CULPRITS
+    assert stored(node, f"{topic}.a1.c1.c1.dead-letters") == CULPRITS
 
 
 def test_replay_delivers_the_letters_that_have_become_valid(node: Node, topic: str, drive: Drive) -> None:

@@ -11,7 +11,7 @@ from harness.formats import SCHEMAS, USER, WAIT_S, Gateway, RegistryNode
 from harness.node import dohle
 
 
-def test_an_outage_loses_nothing_and_an_undecodable_record_is_reported(
+def test_an_outage_loses_nothing_and_an_undecodable_record_is_a_dead_letter(
     make_agent: Callable[..., Agent], soon: Callable[..., None], tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:
     node = RegistryNode(tmp_path / "node")
@@ -28,7 +28,6 @@ def test_an_outage_loses_nothing_and_an_undecodable_record_is_reported(
         "kafka.bootstrap.servers": node.address,
         "kafka.topics": "in",
         "kafka.consumer.auto.offset.reset": "earliest",
-        "setTopicHeader": "false",
         "schema.registry.url": gateway.url,
         "schema.decodeKeys": "true",
     }
@@ -42,7 +41,15 @@ def test_an_outage_loses_nothing_and_an_undecodable_record_is_reported(
     soon(lambda: "cannot reach the schema registry" in agent.log(), WAIT_S, agent)
     assert agent.stop() == 0 and node.committed("flume", "in") in (None, 0) and agent.losses() == []
 
+    # The source also waits for a schema that the registry lacks, until that is abandoned.
+    gateway.is_open = True
+    agent.start()
+    soon(lambda: "add 2130706432 to schema.abandonedIds" in agent.log(), WAIT_S, agent)
+    assert agent.stop() == 0 and node.committed("flume", "in") in (None, 0) and agent.dead_letters() == []
+
+    gateway.is_open = False
     connections = gateway.connections
+    agent.lines = [*agent.lines, "sources.r1.schema.abandonedIds=2130706432"]
     agent.start()
     soon(lambda: gateway.connections > connections + 1, WAIT_S, agent)
     gateway.is_open = True
@@ -50,7 +57,13 @@ def test_an_outage_loses_nothing_and_an_undecodable_record_is_reported(
     assert [(record.key(), json.loads(record.value())) for record in records] == [(b"k1", value) for value in [USER] * 3 + [{"text": "a"}]]
     assert records[0].headers() == [("schemaId", str(int.from_bytes(values[0][1:5])).encode())]
     soon(lambda: node.committed("flume", "in") == 6, WAIT_S, agent)
-    losses = agent.losses()
-    assert [(loss["origin"], loss["events"]) for loss in losses] == [("in-0", 1)] * 2
-    assert "offset 0" in losses[0]["reason"] and "offset 4" in losses[1]["reason"]
-    assert agent.stop() == 0
+    letters = [(letter["headers"]["offset"], letter["body"]) for letter in agent.dead_letters()]
+    assert letters == [("0", "no schema"), ("4", "\0\x7f\0\0\0")] and agent.counted("SOURCE.r1", "DeadLetterCount") == 2
+
+    # A schema that comes late.
+    late = max(int.from_bytes(value[1:5]) for value in [*values, key]) + 2
+    node.produce("in", b"\0" + late.to_bytes(4) + b"\x02", key=key)
+    soon(lambda: f"the registry has no schema {late}" in agent.log(), WAIT_S, agent)
+    assert int.from_bytes(node.serialize("avro", "late", 1, '"int"')[1:5]) == late
+    assert node.consume("out", 5)[-1].value() == b"1"
+    assert agent.stop() == 0 and agent.losses() == []

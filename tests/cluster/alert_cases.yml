@@ -50,3 +50,4 @@ AgentSinkBlocked: {dohle_agent_sink_blocked_seconds: [300, 301]}
 AgentSinkFailing: {dohle_agent_sink_failing: [0, 1]}
 AgentEventsDeferred: {dohle_agent_sink_deferred_lag_events: [0, 1]}
 AgentDeadLetters: {dohle_agent_sink_dead_letters_total: [0, 1]}
+AgentUndecodableRecords: {dohle_agent_source_dead_letters_total: [0, 1]}

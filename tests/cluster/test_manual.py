@@ -681,7 +681,9 @@ def agent(page: Page, site: Site) -> None:
 
 @scenario("docs/operating/agent/delivery.md")
 def agent_delivery(page: Page, site: Site) -> None:
+    start_node(site)
     site["one"].write("flume.conf", Page("docs/operating/agent/README.md")["flume.conf"])
+    site["one"].run(page["adopt"])
     site["one"].run(page["replay"])
     site["one"].run(page["losses"], expect="a1")
 

@@ -27,6 +27,7 @@ use crate::space::Used;
 
 #[derive(Default)]
 pub(crate) struct Agent {
+    /// The agent's name in the names of its files.
     name: String,
     metrics: Arc<Metrics>,
     channels: BTreeMap<String, OpenedChannel>,
@@ -68,13 +69,13 @@ impl Agent {
     /// place of theirs. Returns what could not be started. To be called again for that, with the same plan.
     pub(crate) async fn follow(&mut self, mut plan: Plan) -> Vec<Failure> {
         self.loop_checks = plan.possible_loops.drain(..).map(PossibleLoop::log_if_confirmed).collect();
-        if !plan.agent.is_empty() && plan.agent != self.name {
-            self.metrics.journal.write_to(Journal::path_of(&plan.agent));
-            self.name.clone_from(&plan.agent);
+        if !plan.agent.is_empty() && plan.local_name != self.name {
+            self.metrics.journal.write_to(Journal::path_of(&plan.local_name));
+            self.name.clone_from(&plan.local_name);
         }
         if !plan.agent.is_empty() {
             let sinks = plan.deliveries.iter().flat_map(|delivery| &delivery.sinks);
-            warn_of_orphans(&plan.agent, &Vec::from_iter(sinks.map(|sink| &*sink.name)));
+            warn_of_orphans(&plan.local_name, &Vec::from_iter(sinks.map(|sink| &*sink.name)));
         }
         let is_unchanged = |channel: &&ChannelPlan| {
             let opened = self.channels.get(&channel.name);

@@ -15,6 +15,7 @@ Usage: dohle agent run FLUME.CONF [OPTIONS]
        dohle agent translate FLUME.CONF [OPTIONS]
        dohle agent replay FLUME.CONF [OPTIONS]
        dohle agent losses FLUME.CONF [OPTIONS]
+       dohle agent adopt FLUME.CONF [OPTIONS]
 
 Commands:
   run        runs the agent until it is stopped; reloads the configuration when the file changes, or on SIGHUP
@@ -22,6 +23,7 @@ Commands:
   translate  prints the agent in the short form, which run and check also accept
   replay     redelivers dead letters, also while the agent runs; exits with 1 if some are left
   losses     lists the events that the agent has lost, with time, amount and reason
+  adopt      takes over the backlog of an agent with the same names and other sinks, which this one replaces
 
 Options:
   -n, --name NAME       the name of the agent; required if the file defines several
@@ -37,7 +39,7 @@ The command flume-ng takes Flume's own options: flume-ng agent --conf DIR --conf
 flume-ng avro-client --host HOST --port PORT --filename FILE sends lines to an Avro source.
 ";
 
-const COMMANDS: &str = "run, check, translate, replay or losses";
+const COMMANDS: &str = "run, check, translate, replay, losses or adopt";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Command {
@@ -51,6 +53,7 @@ pub(crate) enum Command {
         component: Option<String>,
     },
     Losses,
+    Adopt,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,6 +112,7 @@ impl Arguments {
                 "translate" if typed.command.is_none() => typed.command = Some(Command::Translate),
                 "replay" if typed.command.is_none() => typed.command = Some(Command::Replay { component: None }),
                 "losses" if typed.command.is_none() => typed.command = Some(Command::Losses),
+                "adopt" if typed.command.is_none() => typed.command = Some(Command::Adopt),
                 _ if typed.command.is_none() => return Err(format!("unknown command {text}; expected {COMMANDS}")),
                 _ if typed.file.is_some() => return Err(format!("{text}: only one file can be given")),
                 _ => typed.file = Some(PathBuf::from(word)),
@@ -138,7 +142,7 @@ impl Typed {
         let command = match (self.command, self.component) {
             (None, _) => return Err(format!("the command is missing: {COMMANDS}")),
             (Some(Command::Check { .. }), None) => Command::Check { connects: self.connects },
-            (Some(Command::Run | Command::Translate | Command::Replay { .. } | Command::Losses), _) if self.connects => {
+            (Some(Command::Run | Command::Translate | Command::Replay { .. } | Command::Losses | Command::Adopt), _) if self.connects => {
                 return Err("--connect is an option of check".to_owned());
             }
             (Some(Command::Replay { .. }), component) => Command::Replay { component },

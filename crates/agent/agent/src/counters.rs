@@ -49,6 +49,8 @@ pub(crate) struct SourceCounters {
     pub(crate) interceptor_failures: Count,
     /// Events that an interceptor filtered out, as configured.
     pub(crate) filtered: Count,
+    /// Records that could not be decoded.
+    pub(crate) dead_letters: Count,
     pub(crate) open_connections: Count,
     /// Files of a spooling directory that are not begun.
     pub(crate) waiting_files: Count,
@@ -69,6 +71,7 @@ impl SourceCounters {
             ("EventReadFail", self.read_failures.get()),
             ("GenericProcessingFail", self.interceptor_failures.get()),
             ("EventFilteredCount", self.filtered.get()),
+            ("DeadLetterCount", self.dead_letters.get()),
             ("OpenConnectionCount", self.open_connections.get()),
             ("WaitingFileCount", self.waiting_files.get()),
         ]

@@ -20,6 +20,7 @@ pub(crate) use file::{Batch, Claim, LetterFile};
 pub(crate) use line::Line;
 pub(crate) use replay::{Target, replay};
 use topic::LetterTopic;
+pub(crate) use topic::LetterTopics;
 
 /// Where they go.
 pub(crate) struct DeadLetters {
@@ -53,7 +54,8 @@ pub(crate) struct Letter {
 }
 
 impl DeadLetters {
-    /// Reads the keys that begin with `deadLetters`. Without them there is a file in the home directory, where Flume's files are, too.
+    /// Reads the keys that begin with `deadLetters`. Without them the letters go to the cluster of a `log` channel, or else to a file in the
+    /// home directory, where Flume's files are, too.
     pub(crate) fn read(settings: &mut Settings) -> DeadLetters {
         let retries = settings.optional("deadLetters").is_some();
         settings.one_of("deadLetters", "retry", &["retry"]);
@@ -65,15 +67,21 @@ impl DeadLetters {
             );
         }
         let name = format!("{}.{}", settings.agent(), settings.name());
-        let at_home = deferred_folder().join(format!("{name}.jsonl"));
+        let topic = match (topic, &file) {
+            (Some(topic), _) => {
+                let config = settings.within("deadLetters.", |settings| kafka::producer(settings, &[]));
+                config.map(|config| LetterTopic::configured(&topic, config, &name))
+            }
+            (None, Some(_)) => None,
+            (None, None) => settings.pipeline.letter_topics.as_ref().map(|topics| topics.of(settings.name())),
+        };
+        let topic = topic.map(Box::new);
+        let local = format!("{}.{}.jsonl", settings.local_name(), settings.name());
+        let at_home = deferred_folder().join(&local);
         let (file, deferred, former_deferred) = match file {
             Some(file) => (PathBuf::from(&file), format!("{file}.{name}.deferred").into(), Some(at_home)),
-            None => (home().join(format!(".flume/dead-letters/{name}.jsonl")), at_home, None),
+            None => (home().join(".flume/dead-letters").join(local), at_home, None),
         };
-        let topic = topic.and_then(|topic| {
-            let config = settings.within("deadLetters.", |settings| kafka::producer(settings, &[]))?;
-            Some(Box::new(LetterTopic::new(&topic, config)))
-        });
         let store = Store {
             agent: settings.agent().to_owned(),
             component: settings.name().to_owned(),
@@ -91,7 +99,7 @@ impl DeadLetters {
     /// Checks their topic; `None` if they have none.
     pub(crate) fn probe(&self) -> Option<BoxFuture<'_, Result<String, Failure>>> {
         let topic = self.store()?.topic.as_ref()?;
-        Some(Box::pin(topic.writer.probe(Some(&topic.name))))
+        Some(Box::pin(topic.probe()))
     }
 
     pub(crate) fn is_enabled(&self) -> bool {

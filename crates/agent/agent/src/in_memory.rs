@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 
+use crate::installation::create_private_dir;
 use crate::loss::{Loss, Losses};
 
 const SUFFIX: &str = ".in-memory";
@@ -21,7 +22,7 @@ pub(crate) struct Marker {
 
 impl Marker {
     pub(crate) fn create(folder: &Path, channel: &str) -> io::Result<Marker> {
-        fs::create_dir_all(folder)?;
+        create_private_dir(folder)?;
         let temporary = folder.join(format!("{}.{}", channel.replace('/', "_"), Uuid::new_v4().simple()));
         let file = File::create(&temporary)?;
         // Locked before another agent of this name can find it.

@@ -4,13 +4,17 @@
 //! Without idempotence, `max.in.flight.requests.per.connection` defaults to 1, which keeps the order. `transactional.id` has no effect.
 
 use dohle_client::config::ConfigError;
-use dohle_client::{ConsumerConfig, ConsumerRecord, ProducerConfig, Properties, TopicPartition};
+use dohle_client::{ClientConfig, ConsumerConfig, ConsumerRecord, ProducerConfig, Properties, TopicPartition};
 
 use crate::settings::Settings;
 
 mod access;
+mod claim;
+mod creation;
 mod lag;
 mod probe;
+pub(crate) mod record;
+mod subscription;
 mod topic_check;
 mod topic_file;
 mod unread;
@@ -18,6 +22,9 @@ mod watch;
 mod writer;
 
 pub(crate) use access::{check_access, check_reading};
+pub(crate) use claim::{Claim, Claimed};
+pub(crate) use creation::{REPLICAS, TopicConfigs, ensure_topic, is_forbidden, topic_exists, unlimited_retention};
+pub(crate) use subscription::Subscription;
 pub(crate) use topic_check::{TopicCheck, until_unusable};
 pub(crate) use topic_file::TopicFile;
 pub(crate) use watch::{Watch, Watched, with_epoch};
@@ -45,13 +52,44 @@ fn ordered_producer(properties: &Properties) -> Result<ProducerConfig, ConfigErr
     Ok(config)
 }
 
-/// The settings of a consumer. It commits nothing by itself.
+/// The settings of a consumer. It commits nothing by itself, and skips aborted records.
 pub(crate) fn consumer(settings: &mut Settings, defaults: &[(&str, &str)]) -> Option<ConsumerConfig> {
     client(settings, "kafka.consumer.", defaults, |properties| {
         let mut properties = properties.clone();
         properties.set("enable.auto.commit", "false");
+        properties.set_default("isolation.level", "read_committed");
         ConsumerConfig::from_properties(&properties)
     })
+}
+
+/// A producer with Kafka's defaults, and the servers and credentials of another client.
+pub(crate) fn plain_producer(client: &ClientConfig) -> ProducerConfig {
+    let mut config = ProducerConfig::from_properties(&servers_of(client)).expect("the servers are valid");
+    config.client = client.clone();
+    config
+}
+
+/// Like [`plain_producer`], for a consumer that starts at the oldest record and commits nothing by itself.
+pub(crate) fn plain_consumer(client: &ClientConfig, group: Option<&str>) -> ConsumerConfig {
+    let mut properties = servers_of(client);
+    properties.set("auto.offset.reset", "earliest");
+    if let Some(group) = group {
+        properties.set("group.id", group);
+        properties.set("enable.auto.commit", "false");
+    }
+    let mut config = ConsumerConfig::from_properties(&properties).expect("the servers are valid");
+    config.client = client.clone();
+    config
+}
+
+fn servers_of(client: &ClientConfig) -> Properties {
+    let mut properties = Properties::default();
+    properties.set("bootstrap.servers", client.bootstrap_servers.join(","));
+    properties
+}
+
+pub(crate) fn group_of(config: &ConsumerConfig) -> &str {
+    config.group.as_ref().map_or("", |group| &group.id)
 }
 
 /// Records that follow each other in one partition.

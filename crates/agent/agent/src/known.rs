@@ -32,12 +32,7 @@ pub(crate) fn find<Make: Copy>(
     replace: impl FnOnce(&Class) -> Option<Replacement>,
 ) -> Option<Make> {
     let wanted = settings.text("type");
-    let is_meant = |names: &[&str]| {
-        names
-            .iter()
-            .any(|name| name.eq_ignore_ascii_case(&wanted) || is_moved(name, &wanted))
-    };
-    if let Some(found) = known.iter().find(|known| is_meant(known.names)) {
+    if let Some(found) = known.iter().find(|known| is_meant(known.names, &wanted)) {
         return Some(found.make);
     }
     // Nobody will read the other keys; they are not unknown for that.
@@ -45,7 +40,7 @@ pub(crate) fn find<Make: Copy>(
     if wanted.is_empty() {
         return None;
     }
-    if let Some(absent) = absent.iter().find(|absent| is_meant(absent.names)) {
+    if let Some(absent) = absent.iter().find(|absent| is_meant(absent.names, &wanted)) {
         settings.refuse("type", format!("this type is not supported; {}", absent.instead));
         return None;
     }
@@ -63,6 +58,15 @@ pub(crate) fn find<Make: Copy>(
     };
     settings.refuse("type", reason);
     None
+}
+
+/// The first name of the type that `wanted` names.
+pub(crate) fn usual_name<Make>(known: &[Known<Make>], wanted: &str) -> Option<&'static str> {
+    known.iter().find(|known| is_meant(known.names, wanted))?.names.first().copied()
+}
+
+fn is_meant(names: &[&str], wanted: &str) -> bool {
+    names.iter().any(|name| name.eq_ignore_ascii_case(wanted) || is_moved(name, wanted))
 }
 
 /// Whether both name the same class of Flume's. Version 2 has moved many to other packages.

@@ -156,6 +156,13 @@ pub(crate) const DELEGATION_TOKEN_REUSED_FOR: Duration = Duration::from_secs(360
 pub(crate) const PROBE_MAX: Duration = Duration::from_secs(60);
 pub(crate) const PROBE_CONNECT_MAX: Duration = Duration::from_secs(10);
 
+/// How long one attempt to claim a default topic or group may take, and how much of that for the connection. A start waits for it.
+pub(crate) const CLAIM_MAX: Duration = Duration::from_secs(20);
+pub(crate) const CLAIM_CONNECT_MAX: Duration = Duration::from_secs(1);
+
+/// The largest record in a topic of dead letters: the longest line, with its headers.
+pub(crate) const LETTER_BYTES_MAX: usize = LINE_BYTES_MAX + 1024 * 1024;
+
 /// Delivered events of failed batches that a sink remembers. They pile up if another sink of the group finishes those batches.
 pub(crate) const ARRIVED_EVENTS_MAX: usize = 200_000;
 

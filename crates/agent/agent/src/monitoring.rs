@@ -93,6 +93,12 @@ const COUNTERS: &[(&str, &str, &str, &str)] = &[
         "sink_deferred_events",
         "Events that were set aside to be retried later",
     ),
+    (
+        "SOURCE",
+        "DeadLetterCount",
+        "source_dead_letters",
+        "Records that could not be decoded, kept as dead letters",
+    ),
     ("SINK", "EventWriteFail", "sink_failures", "Failed delivery attempts"),
     (
         "SINK",

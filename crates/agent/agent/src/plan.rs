@@ -1,17 +1,22 @@
 //! Validates a configuration, and builds the components that an agent will run. Made by `agent run` and `agent check` alike, without
 //! touching anything.
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use dohle_agent_config::{AgentText, Kind, Outside, Problem, Severity};
 
 use crate::channel::OpenChannel;
 use crate::channels::{self, CHANNELS};
-use crate::dead_letters::DeadLetters;
+use crate::dead_letters::{DeadLetters, LetterTopics};
 use crate::delivery::Deferral;
+use crate::installation::{Access, Installation};
 use crate::interceptors::Chain;
+use crate::kafka::Claim;
 use crate::known::{self, replacement};
 use crate::order::Order;
+use crate::pipeline::Components;
 use crate::selector::Selector;
 use crate::settings::Settings;
 use crate::sink::Sink;
@@ -26,6 +31,9 @@ pub(crate) use loops::PossibleLoop;
 #[derive(Default)]
 pub(crate) struct Plan {
     pub(crate) agent: String,
+    /// The agent's name in the names of its files.
+    pub(crate) local_name: String,
+    pub(crate) claims: Vec<Arc<Claim>>,
     pub(crate) channels: Vec<ChannelPlan>,
     pub(crate) sources: Vec<SourcePlan>,
     pub(crate) deliveries: Vec<DeliveryPlan>,
@@ -77,6 +85,11 @@ struct UngroupedSink {
 impl Plan {
     /// All that is wrong comes with the plan, in the order of lines. One with errors must not run.
     pub(crate) fn read(bytes: &[u8], agent: Option<&str>, outside: &Outside) -> (Plan, Vec<Problem>) {
+        Plan::read_file(bytes, agent, outside, None)
+    }
+
+    /// With the path of the `file`, the agent is distinguished from others of its name. Only that may write to the disk.
+    pub(crate) fn read_file(bytes: &[u8], agent: Option<&str>, outside: &Outside, file: Option<(&Path, Access)>) -> (Plan, Vec<Problem>) {
         let mut text = match AgentText::read(bytes, agent, outside) {
             Ok(text) => text,
             Err(problem) => return (Plan::default(), vec![problem]),
@@ -85,15 +98,28 @@ impl Plan {
         for filter in text.take_components(Kind::Filter) {
             reading.read_filter(Settings::new(filter));
         }
-        for channel in text.take_components(Kind::Channel) {
-            reading.read_channel(Settings::new(channel));
+        let mut all = |kind| Vec::from_iter(text.take_components(kind).into_iter().map(Settings::new));
+        reading.components = Components {
+            channels: all(Kind::Channel),
+            sources: all(Kind::Source),
+            sinks: all(Kind::Sink),
+        };
+        reading.installation = Installation::alone(&text.name);
+        if let Some((file, access)) = file {
+            match Installation::new(&text.name, file, bytes, reading.components.destination()).identify(access) {
+                Ok(installation) => reading.installation = installation,
+                Err(reason) => reading.problems.push(error_of_agent(&text.name, "sinks", &reason)),
+            }
         }
-        for source in text.take_components(Kind::Source) {
-            reading.read_source(Settings::new(source));
+        for channel in reading.components.channels.clone() {
+            reading.read_channel(channel);
+        }
+        for source in reading.components.sources.clone() {
+            reading.read_source(source);
         }
         let mut ungrouped = Vec::new();
-        for sink in text.take_components(Kind::Sink) {
-            let sink = Settings::new(sink).with_outside(outside);
+        for sink in reading.components.sinks.clone() {
+            let sink = sink.with_outside(outside);
             reading.sink_names.push(sink.name().to_owned());
             ungrouped.extend(reading.read_sink(sink));
         }
@@ -110,6 +136,7 @@ impl Plan {
         reading.plan.deliveries.extend(alone);
         reading.check_as_a_whole(&text.name);
         reading.plan.agent = text.name;
+        reading.plan.local_name = reading.installation.name;
         let mut problems = text.problems;
         problems.extend(reading.problems);
         let loops = reading.components.find_loops();
@@ -157,12 +184,22 @@ struct Reading {
     channel_names: Vec<String>,
     sink_names: Vec<String>,
     source_count: usize,
-    components: loops::Components,
+    components: Components,
+    installation: Installation,
+    /// By the name of a `log` channel.
+    letter_topics: BTreeMap<String, Arc<LetterTopics>>,
 }
 
 impl Reading {
-    fn finish<T>(&mut self, settings: Settings, made: Option<T>) -> Option<T> {
+    /// Tells a component of the pipeline that goes through these channels.
+    fn join(&self, settings: &mut Settings, channels: &[String]) {
+        settings.pipeline = self.components.pipeline(channels, &self.installation);
+        settings.pipeline.letter_topics = channels.iter().find_map(|channel| self.letter_topics.get(channel)).cloned();
+    }
+
+    fn finish<T>(&mut self, mut settings: Settings, made: Option<T>) -> Option<T> {
         let made = made.filter(|_| !settings.has_errors());
+        self.plan.claims.append(&mut settings.pipeline.claims);
         self.problems.extend(settings.finish());
         made
     }
@@ -177,10 +214,13 @@ impl Reading {
     }
 
     fn read_channel(&mut self, mut settings: Settings) {
-        let (name, fingerprint) = (settings.name().to_owned(), settings.fingerprint());
+        let (name, mut fingerprint) = (settings.name().to_owned(), settings.fingerprint());
         self.channel_names.push(name.clone());
-        self.components.channels.push(settings.clone());
+        self.join(&mut settings, std::slice::from_ref(&name));
         let open = known::find(&mut settings, CHANNELS, channels::ABSENT, replacement::of_channel).and_then(|make| make(&mut settings));
+        fingerprint += &settings.pipeline.fingerprint;
+        self.letter_topics
+            .extend(settings.pipeline.letter_topics.clone().map(|topics| (name.clone(), topics)));
         if let Some(open) = self.finish(settings, open) {
             self.plan.channels.push(ChannelPlan { name, fingerprint, open });
         }
@@ -188,9 +228,9 @@ impl Reading {
 
     fn read_source(&mut self, mut settings: Settings) {
         self.source_count += 1;
-        self.components.sources.push(settings.clone());
-        let (name, fingerprint, fresh) = (settings.name().to_owned(), settings.fingerprint(), settings.clone());
         let channels = settings.names("channels");
+        self.join(&mut settings, &channels);
+        let (name, mut fingerprint, fresh) = (settings.name().to_owned(), settings.fingerprint(), settings.clone());
         if channels.is_empty() {
             settings.refuse("channels", "it must name the channels of this source");
         }
@@ -201,6 +241,7 @@ impl Reading {
         let interceptors = Arc::new(Chain::read(&mut settings));
         let make = known::find(&mut settings, SOURCES, sources::ABSENT, replacement::of_source);
         let made = make.filter(|make| make(&mut settings).is_some());
+        fingerprint += &settings.pipeline.fingerprint;
         if let Some(make) = self.finish(settings, made) {
             self.plan.sources.push(SourcePlan {
                 name,
@@ -216,8 +257,8 @@ impl Reading {
 
     fn read_sink(&mut self, mut settings: Settings) -> Option<UngroupedSink> {
         let (name, fingerprint) = (settings.name().to_owned(), settings.fingerprint());
-        self.components.sinks.push(settings.clone());
         let channel = settings.optional("channel").unwrap_or_default();
+        self.join(&mut settings, std::slice::from_ref(&channel));
         match channel.as_str() {
             "" => settings.refuse("channel", "it must name the one channel of this sink"),
             channel => self.ensure_channel(&mut settings, "channel", channel),
@@ -296,14 +337,7 @@ impl Reading {
     }
 
     fn check_as_a_whole(&mut self, agent: &str) {
-        let lacks = |part: &str, reason: &str| Problem {
-            line: 0,
-            key: format!("{agent}.{part}"),
-            value: None,
-            severity: Severity::Error,
-            reason: reason.to_owned(),
-            suggestion: Vec::new(),
-        };
+        let lacks = |part, reason| error_of_agent(agent, part, reason);
         if self.channel_names.is_empty() {
             self.problems.push(lacks("channels", "it must name a channel"));
         }
@@ -311,6 +345,17 @@ impl Reading {
             self.problems
                 .push(lacks("sources", "it must name a source, unless there is a sink"));
         }
+    }
+}
+
+fn error_of_agent(agent: &str, part: &str, reason: &str) -> Problem {
+    Problem {
+        line: 0,
+        key: format!("{agent}.{part}"),
+        value: None,
+        severity: Severity::Error,
+        reason: reason.to_owned(),
+        suggestion: Vec::new(),
     }
 }
 

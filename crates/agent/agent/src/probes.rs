@@ -10,11 +10,14 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 
 use crate::failure::Failure;
+use crate::installation::Access;
+use crate::kafka::Claim;
 use crate::limits::PROBE_MAX;
 use crate::plan::Plan;
 
 /// Probes the sources, the sinks, the named channels, and the topics for their dead letters. Fails if any probe does.
 pub(crate) async fn run(mut plan: Plan, channels: &[String], out: &mut dyn Write) -> Result<(), String> {
+    Claim::check_all(&plan.claims, Access::Read).await?;
     let mut opened = Vec::new();
     for channel in plan.channels.iter().filter(|channel| channels.contains(&channel.name)) {
         let has_source = plan.sources.iter().any(|source| source.channels.contains(&channel.name));

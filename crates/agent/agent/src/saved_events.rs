@@ -10,6 +10,7 @@ use crate::avro_event;
 use crate::dead_letters::home;
 use crate::event::Event;
 use crate::failure::Failure;
+use crate::installation::create_private_dir;
 
 /// One file for each channel, with Flume's Avro events one behind the other.
 #[derive(Debug, Clone)]
@@ -33,13 +34,13 @@ pub(crate) struct Saved {
 }
 
 impl SavedEvents {
-    /// Behind those that are there already: another agent of the same name may have left them. Returns where they are, durably.
+    /// Behind those that are there already: another process of the same pipeline may have left them. Returns where they are, durably.
     pub(crate) async fn keep(&self, channel: &str, events: &[Event]) -> Result<PathBuf, Failure> {
         let mut bytes = Vec::new();
         events.iter().for_each(|event| avro_event::encode(event, &mut bytes));
         let (folder, path) = (self.folder.clone(), self.path(channel));
         let written = tokio::task::spawn_blocking(move || -> io::Result<PathBuf> {
-            fs::create_dir_all(&folder)?;
+            create_private_dir(&folder)?;
             let _locked = lock(&folder)?;
             let mut all = content(&path)?;
             all.extend_from_slice(&bytes);

@@ -72,6 +72,25 @@ impl Selector {
         })
     }
 
+    /// The events that no channel is configured for.
+    pub(crate) fn unmapped<'a>(&self, events: &'a [Event]) -> Vec<&'a Event> {
+        match self {
+            Selector::Multiplexing {
+                header,
+                mapping,
+                default,
+                optional,
+            } if default.is_empty() => {
+                let is_mapped = |value: &String| mapping.contains_key(value) || optional.contains_key(value);
+                events
+                    .iter()
+                    .filter(|event| !event.headers.get(header).is_some_and(is_mapped))
+                    .collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// What goes nowhere is left out.
     pub(crate) fn share_out(&self, events: Vec<Event>) -> Vec<Share> {
         let mut shares = Shares::default();
@@ -147,7 +166,7 @@ fn multiplexing(settings: &mut Settings, channels: &[String]) -> Selector {
     if settings.optional("default").is_none() {
         settings.warn(
             "default",
-            "it is missing: events whose header is not mapped go to no channel, and are dropped",
+            "it is missing: events whose header is not mapped go to no channel, and are lost",
         );
     }
     let mut optional = indexes_by_value(settings, "optional.", channels);

@@ -15,6 +15,8 @@ use dohle_client::Properties;
 use dohle_text::nearest::nearest;
 use dohle_text::setting;
 
+use crate::pipeline::Pipeline;
+
 /// See the module. Making a component out of it opens no socket and changes no file: `agent check` does so, too.
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
@@ -29,6 +31,7 @@ pub(crate) struct Settings {
     groups: BTreeSet<String>,
     problems: Vec<Problem>,
     outside: Arc<Outside>,
+    pub(crate) pipeline: Pipeline,
 }
 
 impl Settings {
@@ -42,6 +45,7 @@ impl Settings {
             groups: BTreeSet::new(),
             problems: Vec::new(),
             outside: Arc::default(),
+            pipeline: Pipeline::default(),
         }
     }
 
@@ -76,6 +80,19 @@ impl Settings {
 
     pub(crate) fn agent(&self) -> &str {
         self.path.split('.').next().unwrap_or_default()
+    }
+
+    /// The agent's name in the names of its files.
+    pub(crate) fn local_name(&self) -> &str {
+        match self.pipeline.installation.name.as_str() {
+            "" => self.agent(),
+            name => name,
+        }
+    }
+
+    /// A value, without counting as a use of its key; empty if it is not set.
+    pub(crate) fn value(&self, key: &str) -> &str {
+        self.entries.get(key).map_or("", |entry| &entry.value)
     }
 
     /// All keys and values, in a text that is the same if nothing has changed.

@@ -85,6 +85,13 @@ impl Collector {
             path.counters.accepted.add(count);
             return Ok(());
         }
+        let unmapped = path.selector.unmapped(&events);
+        let unmapped = (!unmapped.is_empty()).then(|| Loss {
+            events: Some(unmapped.len() as u64),
+            bytes: Some(unmapped.iter().map(|event| event.size() as u64).sum()),
+            origin: "selector".to_owned(),
+            reason: "their header is not mapped to a channel, and selector.default is not set".to_owned(),
+        });
         let mut shares = path.selector.share_out(events);
         // Bodies are often parts of what was read at once: a few of them would keep all of it in memory.
         for share in shares.iter_mut().filter(|share| share.events.len() < count) {
@@ -98,6 +105,9 @@ impl Collector {
             return Err(full);
         }
         dropped.count(&path.counters);
+        if let Some(loss) = unmapped {
+            path.counters.losses.record(loss);
+        }
         path.put_optional(optional).await;
         path.counters.accepted.add(count);
         path.counters.batches_accepted.add(1);
@@ -228,6 +238,30 @@ mod test_channel {
             collector.put(vec![Event::new("event")]).await.unwrap();
         }
         assert_eq!([0, 1].map(|channel| targets[channel].counters.losses.events()), [0, 2]);
+    }
+
+    #[tokio::test]
+    async fn an_event_that_no_channel_is_configured_for_is_a_loss() {
+        let (collector, _collected) = collecting(10);
+        let pairs = [
+            ("selector.type", "multiplexing"),
+            ("selector.header", "h"),
+            ("selector.mapping.a", "c1"),
+        ];
+        let selector = Selector::read(&mut Settings::of_pairs("a1.sources.r1", &pairs), &["c1".to_owned()]);
+        let collector = Collector::new(
+            "r1",
+            Arc::default(),
+            Arc::new(selector),
+            collector.0.channels.clone(),
+            Arc::default(),
+        );
+        let event = |value: &str| Event {
+            headers: [("h".to_owned(), value.to_owned())].into(),
+            body: Bytes::new(),
+        };
+        collector.put(vec![event("a"), event("b"), Event::new("")]).await.unwrap();
+        assert_eq!(collector.counters().losses.events(), 2);
     }
 
     impl Collected {

@@ -15,6 +15,8 @@ use crate::agent::Agent;
 use crate::arguments::{Arguments, Command, USAGE};
 use crate::failure::Failure;
 use crate::file_watch::{FileWatch, read_config};
+use crate::installation::Access;
+use crate::kafka::Claim;
 use crate::plan::Plan;
 use crate::progress::Progress;
 use crate::settings::Settings;
@@ -65,7 +67,8 @@ fn run_command(arguments: &Arguments) -> Result<(), String> {
         Command::Check { connects } => check(arguments, *connects),
         Command::Translate => translate(arguments),
         Command::Replay { component } => replay(arguments, component.as_deref()),
-        Command::Losses => agent_text(arguments).and_then(|text| loss::print(&text.name)),
+        Command::Losses => losses(arguments),
+        Command::Adopt => adopt(arguments),
     }
 }
 
@@ -92,8 +95,13 @@ fn outside(arguments: &Arguments) -> Outside {
 }
 
 /// The plan in a file, and what is wrong with it.
-fn load(arguments: &Arguments, bytes: &[u8]) -> (Plan, Vec<Problem>) {
-    Plan::read(bytes, arguments.name.as_deref(), &outside(arguments))
+fn load(arguments: &Arguments, bytes: &[u8], access: Access) -> (Plan, Vec<Problem>) {
+    Plan::read_file(
+        bytes,
+        arguments.name.as_deref(),
+        &outside(arguments),
+        Some((&arguments.file, access)),
+    )
 }
 
 /// The agent's keys, whether or not it could run.
@@ -112,13 +120,13 @@ fn translate(arguments: &Arguments) -> Result<(), String> {
     let bytes = read(arguments)?;
     let short = dohle_agent_config::translate(&bytes, arguments.name.as_deref());
     let short = short.map_err(|problem| format!("{}: {problem}", arguments.file.display()))?;
-    let (_, problems) = load(arguments, &bytes);
+    let (_, problems) = load(arguments, &bytes, Access::Read);
     let _ = io::stderr().write_all(listed(&problems).as_bytes());
     io::stdout().write_all(short.as_bytes()).map_err(|error| error.to_string())
 }
 
 fn check(arguments: &Arguments, connects: bool) -> Result<(), String> {
-    let (plan, problems) = load(arguments, &read(arguments)?);
+    let (plan, problems) = load(arguments, &read(arguments)?, Access::Read);
     let errors = problems.iter().filter(|problem| problem.is_error()).count();
     let mut text = listed(&problems);
     if errors == 0 {
@@ -136,13 +144,35 @@ fn check(arguments: &Arguments, connects: bool) -> Result<(), String> {
 
 fn replay(arguments: &Arguments, component: Option<&str>) -> Result<(), String> {
     start_log(&arguments.properties, Progress::on_stderr());
-    let plan = load_valid(arguments)?;
+    let plan = load_valid(arguments, Access::Read)?;
+    block_on(Claim::check_all(&plan.claims, Access::Read))?;
     block_on(dead_letters::replay(
         plan,
         &channels_in_topics(arguments)?,
         component,
         &mut io::stdout(),
     ))
+}
+
+/// The file may have errors.
+fn losses(arguments: &Arguments) -> Result<(), String> {
+    agent_text(arguments)?;
+    loss::print(&load(arguments, &read(arguments)?, Access::Read).0.local_name)
+}
+
+fn adopt(arguments: &Arguments) -> Result<(), String> {
+    start_log(&arguments.properties, Progress::on_stderr());
+    let plan = load_valid(arguments, Access::Adopt)?;
+    for claim in &plan.claims {
+        block_on(claim.adopt())?;
+    }
+    let _ = writeln!(
+        io::stdout(),
+        "the backlog of agent {} now goes to the sinks in {}",
+        plan.agent,
+        arguments.file.display()
+    );
+    Ok(())
 }
 
 /// Other channels belong to the running agent, and a tool must not open them.
@@ -169,7 +199,7 @@ fn run(arguments: &Arguments) -> Result<(), String> {
     let progress = Progress::on_stderr();
     start_log(&arguments.properties, progress.clone());
     tracing::info!("dohle {} starts as agent", dohle_protocol::version::description());
-    let plan = load_valid(arguments)?;
+    let plan = load_valid(arguments, Access::Claim)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("dohle-agent")
@@ -183,9 +213,9 @@ fn run(arguments: &Arguments) -> Result<(), String> {
 }
 
 /// Logs the plan's warnings, and fails if it has errors.
-fn load_valid(arguments: &Arguments) -> Result<Plan, String> {
+fn load_valid(arguments: &Arguments, access: Access) -> Result<Plan, String> {
     let file = arguments.file.display();
-    let (plan, problems) = load(arguments, &read(arguments)?);
+    let (plan, problems) = load(arguments, &read(arguments)?, access);
     let (errors, warnings): (Vec<Problem>, Vec<Problem>) = problems.into_iter().partition(Problem::is_error);
     if errors.is_empty() {
         warnings.iter().for_each(|warning| tracing::warn!("{file}: {warning}"));
@@ -212,6 +242,7 @@ async fn serve(arguments: &Arguments, plan: Plan, began: Instant, progress: Prog
         let bound = bound.map_err(|error| format!("cannot serve metrics on {address}: {error}"))?;
         tracing::info!("serving metrics on http://{bound}/metrics");
     }
+    Claim::check_all(&plan.claims, Access::Claim).await?;
     let (name, summary) = (plan.agent.clone(), plan.summary());
     let failures = agent.follow(plan).await;
     if let Some(failure) = failures.first() {
@@ -251,8 +282,12 @@ async fn follow_changes(arguments: &Arguments, agent: &mut Agent, signals: &mut 
 
 /// Returns what could not be started; the next call retries it.
 pub(crate) async fn reload(arguments: &Arguments, agent: &mut Agent) -> Vec<Failure> {
-    match load_valid(arguments) {
+    match load_valid(arguments, Access::Claim) {
         Ok(plan) => {
+            if let Err(refusal) = Claim::check_all(&plan.claims, Access::Claim).await {
+                tracing::error!("keeping the current configuration: {refusal}");
+                return vec![Failure::new(refusal)];
+            }
             let summary = plan.summary();
             let failures = agent.follow(plan).await;
             failures.iter().for_each(|failure| tracing::error!("{failure}; retrying"));

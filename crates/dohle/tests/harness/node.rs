@@ -75,6 +75,8 @@ impl Node {
         for setting in &self.settings {
             command.args(["--set", setting]);
         }
+        // An embedded agent has files in its home directory.
+        command.env("HOME", self.folder.path());
         command.current_dir(self.folder.path()).stdin(Stdio::null());
         let mut process = command
             .stdout(log.try_clone().unwrap())

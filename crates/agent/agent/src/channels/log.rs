@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use dohle_client::{ConsumerConfig, ProducerRecord};
+use dohle_client::{ConsumerConfig, ProducerConfig, ProducerRecord};
 use dohle_protocol::record::Header;
 use dohle_service::clock::now_ms;
 use futures_util::future::BoxFuture;
@@ -19,10 +19,11 @@ use tokio::sync::Notify;
 use crate::avro_event;
 use crate::channel::{Channel, ChannelFull, OpenChannel, Taker};
 use crate::counters::ChannelCounters;
-use crate::dead_letters::{DeadLetters, Letter, Target};
+use crate::dead_letters::{DeadLetters, Letter, LetterTopics, Target};
 use crate::event::Event;
 use crate::failure::Failure;
-use crate::kafka::{self, TopicFile, TopicWriter, Watched, Written};
+use crate::kafka::record::{self, KEY, KEY_BASE64, TOMBSTONE};
+use crate::kafka::{self, Claim, Claimed, Subscription, TopicFile, TopicWriter, Watched, Written};
 use crate::limits::BACKOFF;
 use crate::outage::Outage;
 use crate::positions::Positions;
@@ -33,13 +34,12 @@ mod reader;
 mod replay;
 mod tags;
 mod taker;
+mod topic;
 
 use reader::Reader;
 use tags::Tags;
 use taker::LogTaker;
-
-/// The header that is the key of a record, as in Flume.
-const KEY: &str = "key";
+use topic::ChannelTopic;
 
 /// What waits for its acknowledgement at most; less than the producer's own buffer.
 const IN_FLIGHT_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -61,6 +61,7 @@ struct Shared {
     name: String,
     space: Arc<ChannelSpace>,
     topic: Arc<str>,
+    setup: Arc<ChannelTopic>,
     writer: TopicWriter,
     written: Arc<Written>,
     topic_file: TopicFile,
@@ -83,6 +84,8 @@ struct Shared {
 struct Format {
     /// As Flume writes it, with its headers; otherwise the body alone.
     is_avro: bool,
+    /// Whether the headers of plain records are an application's, which a Kafka sink is to write again.
+    carries_headers: bool,
     partition: Option<i32>,
     partition_header: Option<String>,
 }
@@ -130,6 +133,7 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
     let topic: Arc<str> = settings.text_or("kafka.topic", topic).into();
     let format = Format {
         is_avro: settings.flag("parseAsFlumeEvent", true),
+        carries_headers: settings.pipeline.is_forwarded && !settings.pipeline.has_sources,
         partition: match settings.number("defaultPartitionId", -1, 0..=i32::MAX) {
             -1 => None,
             partition => Some(partition),
@@ -137,11 +141,9 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
         partition_header: settings.optional("partitionIdHeader"),
     };
     let keep_alive = settings.seconds("keep-alive", 3).max(Duration::from_millis(1));
-    let dead_letters = Arc::new(DeadLetters::read(settings));
     if settings.optional("kafka.producer.transactional.id").is_some() {
         let reason = "a transaction for each batch gains nothing here: batches are idempotent, and acknowledged as a whole";
         settings.refuse("kafka.producer.transactional.id", reason);
-        return None;
     }
     let producer = kafka::producer(settings, PRODUCER);
     // An older key of Flume's.
@@ -152,7 +154,14 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
     };
     let defaults = [CONSUMER, &[("group.id", group), ("auto.offset.reset", reset)]].concat();
     let consumer = kafka::consumer(settings, &defaults);
-    let (producer, consumer, name) = (producer?, consumer?, settings.name().to_owned());
+    let setup = producer
+        .as_ref()
+        .zip(consumer.as_ref())
+        .map(|(producer, consumer)| set_up(settings, &topic, producer, consumer));
+    let dead_letters = Arc::new(DeadLetters::read(settings));
+    let (producer, consumer, setup) = (producer?, consumer?, setup?);
+    let name = settings.name().to_owned();
+    settings.pipeline.fingerprint += &format!("{format:?}\n");
     let keeps_old_ids = settings.flag("keepOldIds", true);
     let topic_file = TopicFile::of("channel", settings);
     Some(Arc::new(move |counters| {
@@ -166,6 +175,7 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
             name: name.clone(),
             space: ChannelSpace::new(capacity),
             topic: Arc::clone(&topic),
+            setup: Arc::new(ChannelTopic::new(setup.clone())),
             writer: TopicWriter::new(producer.clone()).noting(Arc::clone(&topic), Arc::clone(&written)),
             written,
             topic_file: topic_file.clone(),
@@ -182,6 +192,39 @@ fn make_with(settings: &mut Settings, topic: &str) -> Option<OpenChannel> {
         let channel: Arc<dyn Channel> = Arc::new(LogChannel { shared });
         Box::pin(async move { Ok(channel) })
     }))
+}
+
+/// Claims the default names, and offers the cluster for the dead letters of the pipeline.
+fn set_up(settings: &mut Settings, topic: &Arc<str>, producer: &ProducerConfig, consumer: &ConsumerConfig) -> topic::Config {
+    let (has_sources, has_sinks) = (settings.pipeline.has_sources, settings.pipeline.has_sinks);
+    let group = kafka::group_of(consumer).to_owned();
+    let has_default_topic = settings.value("kafka.topic").is_empty();
+    let mut claims = Vec::new();
+    if has_sources && has_default_topic {
+        claims.push(Claim::new(settings, &producer.client, Claimed::Topic(topic.to_string())));
+    }
+    if has_sinks && settings.value("kafka.consumer.group.id").is_empty() {
+        let topics = Subscription::Named(vec![Arc::clone(topic)]);
+        claims.push(Claim::new(settings, &consumer.client, Claimed::Group(group.clone(), topics)));
+    }
+    // A client that the channel does not use may have no credentials.
+    let creator = if has_sources { &producer.client } else { &consumer.client };
+    let cleaner = if has_sinks { &consumer.client } else { &producer.client };
+    settings.pipeline.letter_topics = Some(Arc::new(LetterTopics {
+        client: creator.clone(),
+        topic: topic.to_string(),
+        group: group.clone(),
+    }));
+    settings.pipeline.fingerprint += &format!("sources {has_sources}, sinks {has_sinks}\n");
+    topic::Config {
+        name: Arc::clone(topic),
+        claims,
+        creator: creator.clone(),
+        cleaner: cleaner.clone(),
+        group: has_sinks.then_some(group),
+        has_default_name: has_default_topic,
+        is_own: has_default_topic || (has_sources && has_sinks),
+    }
 }
 
 impl Channel for LogChannel {
@@ -251,6 +294,7 @@ impl Channel for LogChannel {
         });
         Box::new(LogTaker::new(Reader {
             tags: Arc::clone(tags),
+            setup: Arc::clone(&shared.setup),
             config: shared.consumer.clone(),
             topic: Arc::clone(&shared.topic),
             format: shared.format.clone(),
@@ -280,6 +324,7 @@ impl Channel for LogChannel {
 impl Shared {
     /// Tries until each event is in the topic, or among the dead letters.
     async fn write(&self, mut events: Vec<Event>) {
+        self.setup.ready().await;
         let (mut backoff, mut outage) = (BACKOFF, Outage::of(format!("channel {}", self.name)));
         while !events.is_empty() {
             let records = events.iter().map(|event| self.format.record(&self.topic, event)).collect();
@@ -329,19 +374,21 @@ impl Shared {
 
 impl Format {
     fn record(&self, topic: &Arc<str>, event: &Event) -> ProducerRecord {
-        let key = event.headers.get(KEY).map(|key| Bytes::copy_from_slice(key.as_bytes()));
         let value = if self.is_avro {
             let mut value = Vec::with_capacity(event.size() + 16);
             avro_event::encode(event, &mut value);
-            Bytes::from(value)
+            Some(Bytes::from(value))
         } else {
-            event.body.clone()
+            record::value(event)
         };
-        let mut record = ProducerRecord::new(Arc::clone(topic), key, Some(value));
+        let mut record = ProducerRecord::new(Arc::clone(topic), record::key(event), value);
         let requested = self.partition_header.as_ref().and_then(|header| event.headers.get(header));
         record.partition = requested.and_then(|partition| partition.trim().parse().ok()).or(self.partition);
         if !self.is_avro {
-            let others = event.headers.iter().filter(|(name, _)| *name != KEY);
+            let others = event
+                .headers
+                .iter()
+                .filter(|(name, _)| ![KEY, KEY_BASE64, TOMBSTONE].contains(&name.as_str()));
             record.headers = others.map(|(name, value)| Header::new(name.clone(), value.clone())).collect();
         }
         record
@@ -353,18 +400,15 @@ impl Format {
         let mut rest = value.clone();
         let of_flume = if self.is_avro { avro_event::decode(&mut rest) } else { None };
         let mut event = of_flume.filter(|_| rest.is_empty()).unwrap_or_else(|| {
-            let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-            let headers = record.headers.iter();
-            Event {
-                headers: headers
-                    .map(|header| (text(&header.key), text(header.value.as_deref().unwrap_or_default())))
-                    .collect(),
-                body: value,
+            let pair = |header: &Header| (record::text(&header.key), record::text(header.value.as_deref().unwrap_or_default()));
+            let mut event = Event::new(value);
+            event.headers.extend(record.headers.iter().map(pair));
+            if self.carries_headers {
+                record::copy_headers(&record.headers, &mut event);
             }
+            event
         });
-        if let Some(key) = &record.key {
-            event.headers.insert(KEY.to_owned(), String::from_utf8_lossy(key).into_owned());
-        }
+        record::copy_key_and_null(record, &mut event);
         event
     }
 }
@@ -427,16 +471,24 @@ mod tests {
 
     #[test]
     fn an_event_comes_back_as_it_went_in() {
-        let mut event = Event::new(&b"\xff1"[..]);
-        event.headers = [("key", "k"), ("host", "a")]
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .into();
+        let event = |body: &'static [u8], headers: &[(&str, &str)]| {
+            let mut event = Event::new(body);
+            event
+                .headers
+                .extend(headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
+            event
+        };
+        let tombstone = event(b"", &[(KEY, "yA=="), (KEY_BASE64, "yA=="), (TOMBSTONE, "true")]);
+        let event = event(b"\xff1", &[(KEY, "k"), ("host", "a")]);
+        let record = Format::default().record(&"t".into(), &tombstone);
+        assert_eq!((record.key, record.value), (Some(Bytes::from_static(&[200])), None));
         for is_avro in [true, false] {
             let format = Format {
                 is_avro,
                 ..Format::default()
             };
             assert_eq!(read_back(&format, &event), event);
+            assert_eq!(read_back(&format, &tombstone), tombstone);
         }
         let (plain, avro) = (
             Format::default(),

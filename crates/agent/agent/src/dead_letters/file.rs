@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::failure::Failure;
+use crate::installation::create_private_dir;
 
 /// A batch ends with the line that reaches this size.
 const BATCH_BYTES: usize = 8 * 1024 * 1024;
@@ -233,7 +234,7 @@ impl Claim {
 
 /// Appends all or nothing. A line that a crash has cut short is ended first, so that it does not spoil the next.
 fn append(path: &Path, lines: &mut impl Read) -> io::Result<()> {
-    fs::create_dir_all(folder_of(path))?;
+    create_private_dir(folder_of(path))?;
     let mut file = open_locked(path, true)?;
     let before = file.seek(SeekFrom::End(0))?;
     let mut last = *b"\n";

@@ -148,10 +148,9 @@ impl Replay<'_> {
     }
 
     async fn drain_topic(&mut self, topic: &LetterTopic) -> Result<(), Failure> {
-        let group = format!("{}.{}.replay", self.store.agent, self.store.component);
-        let mut reader = topic.reader(&group, self.batch_size()).await?;
+        let mut reader = topic.reader(self.batch_size()).await?;
         while let Some((lines, offsets)) = reader.read().await? {
-            let (own, foreign): (Vec<Line>, Vec<Line>) = lines.into_iter().partition(|line| self.store.owns(line));
+            let (own, foreign): (Vec<Line>, Vec<Line>) = lines.into_iter().partition(|line| topic.is_default || self.store.owns(line));
             self.outcome.foreign += foreign.len();
             let refused = self.deliver(own).await?;
             self.store.keep(&refused).await?;

@@ -6,18 +6,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dohle_client::admin::offsets::at;
-use dohle_client::cluster::Topics;
 use dohle_client::config::IsolationLevel;
 use dohle_client::consumer::{OffsetAndMetadata, Offsets, StartAt};
-use dohle_client::{
-    Admin, ClientConfig, Consumer, ConsumerConfig, ConsumerRecord, ProducerConfig, ProducerRecord, Properties, TopicPartition,
-};
-use dohle_protocol::ErrorCode;
+use dohle_client::{Admin, ClientConfig, Consumer, ConsumerRecord, ProducerConfig, ProducerRecord, TopicPartition};
 use dohle_protocol::record::Header;
 
 use super::Line;
 use crate::failure::Failure;
-use crate::kafka::{TopicWriter, partition_of};
+use crate::kafka::record::text;
+use crate::kafka::{self, TopicConfigs, TopicWriter, partition_of};
+use crate::limits::LETTER_BYTES_MAX;
 
 const AGENT: &str = "dead-letter.agent";
 const BY: &str = "dead-letter.by";
@@ -25,9 +23,21 @@ const REASON: &str = "dead-letter.reason";
 
 const POLL: Duration = Duration::from_millis(200);
 
+/// Where the components around a `log` channel store their letters by default: in its cluster, in a topic each.
+#[derive(Debug)]
+pub(crate) struct LetterTopics {
+    pub(crate) client: ClientConfig,
+    /// The channel's topic and group.
+    pub(crate) topic: String,
+    pub(crate) group: String,
+}
+
 pub(crate) struct LetterTopic {
     pub(super) name: Arc<str>,
-    pub(super) writer: TopicWriter,
+    /// Whether the agent has chosen the topic. Then no other component writes to it, and the cluster may forbid it.
+    pub(super) is_default: bool,
+    replay_group: String,
+    writer: TopicWriter,
     /// The producer's servers and credentials, which a replay also reads with.
     client: ClientConfig,
 }
@@ -35,49 +45,88 @@ pub(crate) struct LetterTopic {
 /// Reads the letters that were in the topic when it was opened, and that its group has not committed.
 pub(super) struct TopicReader {
     consumer: Consumer,
+    /// Whether replayed letters are deleted, so that they do not come again when the group's offsets expire.
+    deletes: bool,
     /// The end offsets of the partitions that are not finished.
     ends: BTreeMap<TopicPartition, i64>,
 }
 
+impl LetterTopics {
+    pub(super) fn of(&self, component: &str) -> LetterTopic {
+        let LetterTopics { client, topic, group } = self;
+        let channel = if group == topic {
+            topic.clone()
+        } else {
+            format!("{topic}.{group}")
+        };
+        let is_illegal = |letter: char| !letter.is_ascii_alphanumeric() && !".-".contains(letter);
+        let name = format!("{channel}.{component}.dead-letters").replace(is_illegal, "_");
+        let mut config = kafka::plain_producer(client);
+        config.request_bytes_max = LETTER_BYTES_MAX;
+        config.buffer_bytes = LETTER_BYTES_MAX;
+        LetterTopic {
+            is_default: true,
+            ..LetterTopic::configured(&name, config, &format!("{group}.{component}"))
+        }
+    }
+}
+
 impl LetterTopic {
-    pub(super) fn new(name: &str, config: ProducerConfig) -> LetterTopic {
+    pub(super) fn configured(name: &str, config: ProducerConfig, owner: &str) -> LetterTopic {
         LetterTopic {
             name: name.into(),
+            is_default: false,
+            replay_group: format!("{owner}.replay"),
             client: config.client.clone(),
             writer: TopicWriter::new(config),
         }
     }
 
+    pub(super) async fn probe(&self) -> Result<String, Failure> {
+        match self.writer.probe(Some(&self.name)).await {
+            Err(failure) if self.is_default => Ok(format!("{failure}; if the cluster forbids the topic, they go to the local disk")),
+            probed => probed,
+        }
+    }
+
     /// Returns the letters that the topic will never accept.
     pub(super) async fn write<'a>(&self, lines: &'a [Line]) -> Result<Vec<&'a Line>, Failure> {
+        let configs = |_: &TopicConfigs| {
+            let mut configs = kafka::unlimited_retention();
+            configs.insert("max.message.bytes".to_owned(), LETTER_BYTES_MAX.to_string());
+            configs
+        };
+        let cluster = self.writer.producer().await?.cluster();
+        match Box::pin(kafka::ensure_topic(cluster, &self.name, Some(1), configs)).await {
+            Err(error) if !kafka::is_forbidden(&error) => return Err(error.into()),
+            Err(error) if self.is_default => return Ok(self.forbidden(lines, &error.into())),
+            _ => {}
+        }
         let unwritten = self.writer.write(lines.iter().map(|line| record(&self.name, line)).collect()).await;
         match unwritten.iter().find(|unwritten| !unwritten.is_refused) {
+            Some(unwritten) if unwritten.is_denied && self.is_default => Ok(self.forbidden(lines, &unwritten.reason)),
             Some(unwritten) => Err(unwritten.reason.clone()),
             None => Ok(unwritten.iter().map(|unwritten| &lines[unwritten.index]).collect()),
         }
     }
 
-    pub(super) async fn reader(&self, group: &str, records_max: usize) -> Result<TopicReader, Failure> {
-        let mut properties = Properties::default();
-        properties.set("bootstrap.servers", self.client.bootstrap_servers.join(","));
-        properties.set("group.id", group);
-        properties.set("enable.auto.commit", "false");
-        properties.set("auto.offset.reset", "earliest");
-        let mut config = ConsumerConfig::from_properties(&properties)?;
-        (config.client, config.poll_records_max) = (self.client.clone(), records_max);
+    fn forbidden<'a>(&self, lines: &'a [Line], reason: &Failure) -> Vec<&'a Line> {
+        tracing::warn!("dead letters go to the local disk until topic {} is allowed: {reason}", self.name);
+        lines.iter().collect()
+    }
+
+    pub(super) async fn reader(&self, records_max: usize) -> Result<TopicReader, Failure> {
+        let mut config = kafka::plain_consumer(&self.client, Some(&self.replay_group));
+        config.poll_records_max = records_max;
         let mut consumer = Consumer::connect(config).await?;
         let cluster = Arc::clone(consumer.cluster());
-        let named = Topics::Named {
-            names: std::slice::from_ref(&self.name),
-            create_missing: false,
-        };
-        let metadata = cluster.refresh_patiently(named).await?;
-        let partitions = match metadata.topic(&self.name) {
-            Some(topic) if topic.error == ErrorCode::None => topic.partitions.as_slice(),
-            Some(topic) if topic.error != ErrorCode::UnknownTopicOrPartition => return Err(Failure::new(format!("{:?}", topic.error))),
-            // Nothing has been refused yet.
-            _ => &[],
-        };
+        match kafka::topic_exists(&cluster, &self.name).await {
+            Err(error) if !self.is_default || !kafka::is_forbidden(&error) => return Err(error.into()),
+            _ => {}
+        }
+        // Without the topic, nothing has been written to it.
+        let metadata = cluster.metadata();
+        let partitions = metadata.topic(&self.name).map_or(&[][..], |topic| &topic.partitions);
         let latest = |index| (TopicPartition::new(Arc::clone(&self.name), index), at::LATEST);
         let wanted = partitions.iter().map(|partition| latest(partition.index)).collect();
         let mut ends = BTreeMap::new();
@@ -85,7 +134,8 @@ impl LetterTopic {
             ends.insert(partition, found?.offset);
         }
         consumer.assign(ends.keys().map(|partition| (partition.clone(), StartAt::Committed)));
-        Ok(TopicReader { consumer, ends })
+        let deletes = self.is_default;
+        Ok(TopicReader { consumer, deletes, ends })
     }
 }
 
@@ -118,7 +168,16 @@ impl TopicReader {
     }
 
     pub(super) async fn commit(&mut self, offsets: Offsets) -> Result<(), Failure> {
-        Ok(self.consumer.commit_offsets(offsets).await?)
+        let ends = BTreeMap::from_iter(offsets.iter().map(|(partition, next)| (partition.clone(), next.offset)));
+        self.consumer.commit_offsets(offsets).await?;
+        if self.deletes {
+            let deleted = Admin::new(Arc::clone(self.consumer.cluster())).delete_records(&ends).await;
+            if let Some(error) = deleted.into_values().find_map(Result::err) {
+                tracing::warn!("cannot delete replayed letters, so a much later replay may repeat them: {error}");
+                self.deletes = false;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -134,7 +193,6 @@ fn record(topic: &Arc<str>, line: &Line) -> ProducerRecord {
 }
 
 fn line(record: &ConsumerRecord) -> Line {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let pair = |header: &Header| (text(&header.key), text(header.value.as_deref().unwrap_or_default()));
     let mut headers: BTreeMap<String, String> = record.headers.iter().map(pair).collect();
     Line {

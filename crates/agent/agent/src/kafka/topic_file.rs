@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use crate::dead_letters::home;
 use crate::in_memory::{self, Marker};
+use crate::installation::create_private_dir;
 use crate::loss::Losses;
 use crate::settings::Settings;
 
@@ -42,7 +43,7 @@ struct Entry {
 impl TopicFile {
     /// `kind` is `source` or `channel`.
     pub(crate) fn of(kind: &str, settings: &Settings) -> TopicFile {
-        let name = format!("{}.{kind}.{}.json", settings.agent(), settings.name());
+        let name = format!("{}.{kind}.{}.json", settings.local_name(), settings.name());
         TopicFile {
             path: home().join(".flume/topics").join(name.replace('/', "_")),
         }
@@ -61,19 +62,20 @@ impl TopicFile {
         self.path.with_extension(extension)
     }
 
-    pub(super) fn read(&self, reader: &str) -> Identities {
+    /// `None` if this reader has never joined its group here.
+    pub(super) fn read(&self, reader: &str) -> Option<Identities> {
         let read = fs::read(&self.path).and_then(|bytes| Ok(serde_json::from_slice::<Content>(&bytes)?));
         let content = read.inspect_err(|error| {
             if error.kind() != io::ErrorKind::NotFound {
                 self.warn("read", error);
             }
         });
-        let topics = content.into_iter().filter(|content| content.reader == reader);
+        let content = content.ok().filter(|content| content.reader == reader)?;
         let identity = |(name, Entry { id, first_new_partition }): (String, Entry)| {
             let id = Uuid::parse_str(&id).ok()?;
             Some((name.into(), TopicIdentity { id, first_new_partition }))
         };
-        topics.flat_map(|content| content.topics).filter_map(identity).collect()
+        Some(content.topics.into_iter().filter_map(identity).collect())
     }
 
     pub(super) fn write(&self, reader: &str, identities: &Identities) {
@@ -113,7 +115,7 @@ impl TopicFile {
     }
 
     fn replace(&self, temporary: &Path, content: &Content) -> io::Result<()> {
-        fs::create_dir_all(self.path.parent().unwrap_or(Path::new(".")))?;
+        create_private_dir(self.path.parent().unwrap_or(Path::new(".")))?;
         let mut file = File::create(temporary)?;
         file.write_all(&serde_json::to_vec(content)?)?;
         file.sync_data()?;
@@ -141,12 +143,12 @@ mod tests {
         };
         let identities = Identities::from([("t".into(), identity)]);
         file.write("cluster/group", &identities);
-        assert_eq!(file.read("cluster/group"), identities);
-        assert!(file.read("cluster/other").is_empty());
+        assert_eq!(file.read("cluster/group"), Some(identities));
+        assert!(file.read("cluster/other").is_none());
         assert!(!file.predates_tags());
         fs::write(&file.path, r#"{"reader":"cluster/group","topics":{}}"#).unwrap();
         assert!(file.predates_tags());
         fs::write(&file.path, "{").unwrap();
-        assert!(file.read("cluster/group").is_empty());
+        assert!(file.read("cluster/group").is_none());
     }
 }

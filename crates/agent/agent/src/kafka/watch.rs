@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::lag::Lag;
 use super::probe::{Findings, Probe};
+use super::subscription::{Subscription, reader_name};
 use super::topic_file::{Identities, TopicFile};
 use super::unread::{self, Unread};
 use super::writer::Written;
@@ -38,6 +39,8 @@ pub(crate) struct Watch {
     /// Cluster id and group.
     reader: String,
     identities: Identities,
+    /// Whether the file shows that the first start is over.
+    has_started: bool,
     gaps: Gaps,
     lag: Lag,
     unread: Unread,
@@ -68,12 +71,13 @@ impl RebalanceListener for Gaps {
 }
 
 impl Watch {
-    /// For a consumer that has just subscribed to the topics that `is_read` approves of.
-    pub(crate) fn new(watched: Watched, consumer: &mut Consumer, config: &ConsumerConfig, is_read: impl Fn(&str) -> bool) -> Watch {
-        let cluster = consumer.cluster().metadata().cluster_id.clone().unwrap_or_default();
-        let reader = format!("{cluster}/{}", config.group.as_ref().map_or("", |group| &group.id));
-        let mut identities = watched.file.read(&reader);
-        identities.retain(|topic, _| is_read(topic));
+    /// For a consumer that has just subscribed to the topics.
+    pub(crate) fn new(watched: Watched, consumer: &mut Consumer, config: &ConsumerConfig, topics: &Subscription) -> Watch {
+        let reader = reader_name(consumer.cluster(), config);
+        let saved = watched.file.read(&reader);
+        let has_started = saved.is_some();
+        let mut identities = saved.unwrap_or_default();
+        identities.retain(|topic, _| topics.contains(topic));
         for (topic, identity) in &identities {
             consumer.restore_topic_identity(Arc::clone(topic), *identity);
         }
@@ -86,6 +90,7 @@ impl Watch {
             watched,
             reader,
             identities,
+            has_started,
             gaps,
             unread: Unread::default(),
             probe: Probe::default(),
@@ -182,9 +187,10 @@ impl Watch {
         let topics = self.identities.keys().chain(owned.iter().map(|partition| &partition.topic));
         let current = topics.filter_map(|topic| Some((Arc::clone(topic), consumer.topic_identity(topic)?)));
         let current: Identities = current.collect();
-        if current == self.identities {
+        if current == self.identities && (self.has_started || consumer.is_rebalancing()) {
             return;
         }
+        self.has_started = true;
         for (topic, identity) in current.iter().filter(|(topic, _)| !self.identities.contains_key(*topic)) {
             if self.watched.written.has_other_topic(identity.id) {
                 let loss = unread::deleted(topic, 0, "deleted and recreated before it was first read");

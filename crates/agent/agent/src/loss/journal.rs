@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Amount, Loss};
 use crate::dead_letters::home;
+use crate::installation::create_private_dir;
 
 /// Size at which the file is rotated: about 20,000 entries.
 pub(super) const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -109,7 +110,7 @@ pub(super) fn rotated(path: &Path) -> PathBuf {
 
 fn append(path: &Path, lines: &[u8]) -> io::Result<()> {
     let folder = path.parent().unwrap_or(Path::new("."));
-    fs::create_dir_all(folder)?;
+    create_private_dir(folder)?;
     if fs::metadata(path).is_ok_and(|file| file.len() >= FILE_BYTES_MAX) {
         fs::rename(path, rotated(path))?;
     }

@@ -1,6 +1,4 @@
 //! Warns of a Kafka source whose records the agent writes back to a topic that the source reads.
-//!
-//! The usual cause is Flume's defaults: the source names each record's topic in a header, and that header overrides the topic of a Kafka sink.
 
 use std::collections::BTreeSet;
 
@@ -12,15 +10,8 @@ use crate::failure::Failure;
 use crate::kafka;
 use crate::limits::BACKOFF;
 use crate::pattern::Pattern;
+use crate::pipeline::Components;
 use crate::settings::Settings;
-
-/// The settings of an agent's components, as they were before anything was read from them.
-#[derive(Default)]
-pub(super) struct Components {
-    pub(super) sources: Vec<Settings>,
-    pub(super) channels: Vec<Settings>,
-    pub(super) sinks: Vec<Settings>,
-}
 
 /// A loop if its two clients, which share no bootstrap server, are of one cluster. A copy between two clusters may well keep the topics' names.
 pub(crate) struct PossibleLoop {
@@ -89,9 +80,7 @@ impl Components {
                 let keeps_headers = !is_topic || channel.flag("parseAsFlumeEvent", true);
                 for sink in &mut self.sinks {
                     if sink.text_or("channel", "") == channel.name() {
-                        let overridden = keeps_headers
-                            .then(|| through_header(source, sink).or_else(|| through_template(source, sink)))
-                            .flatten();
+                        let overridden = keeps_headers.then(|| through_template(source, sink)).flatten();
                         loops.add(overridden.or_else(|| through_topic(source, sink, "sink")), source, sink);
                     }
                 }
@@ -106,30 +95,6 @@ fn is_of_type(settings: &mut Settings, names: &[&str]) -> bool {
     let kind = settings.text_or("type", "");
     let short = kind.rsplit('.').next().unwrap_or_default();
     names.iter().any(|name| name.eq_ignore_ascii_case(short))
-}
-
-fn through_header(source: &mut Settings, sink: &mut Settings) -> Option<Problem> {
-    let header = source.text_or("topicHeader", "topic");
-    let changers = header_changers(source, &header);
-    let is_extractor = |name: &String| {
-        let types = ["regex_extractor", "RegexExtractorInterceptor$Builder"];
-        source.within(&format!("interceptors.{name}."), |interceptor| is_of_type(interceptor, &types))
-    };
-    let is_set = changers.iter().all(is_extractor) && source.flag("setTopicHeader", true);
-    let records = if changers.is_empty() {
-        "records"
-    } else {
-        "records that no regex_extractor matches"
-    };
-    let is_used = sink.flag("allowTopicOverride", true) && sink.text_or("topicHeader", "topic") == header;
-    (is_set && is_used).then(|| {
-        let (source_name, sink_name) = (source.name(), sink.name());
-        let reason = format!(
-            "{records} will loop without end: source {source_name} sets the header {header}, which overrides the sink's topic, so each \
-             record returns to its own topic; set allowTopicOverride=false for {sink_name}, or setTopicHeader=false for {source_name}"
-        );
-        sink.warning("kafka.topic", reason)
-    })
 }
 
 /// A sink's topic such as `%{topic}-copy`, which is made of the name of the topic that a record came from.
@@ -246,12 +211,6 @@ a1.sinks.k1.kafka.topic = clean
     #[test]
     fn a_loop_is_named_with_its_cure() {
         for (settings, cure) in [
-            ("", "allowTopicOverride=false for k1, or setTopicHeader=false for r1"),
-            ("~type=static ~key=topic ~value=clean", "setTopicHeader=false"),
-            (
-                "~type=regex_extractor ~regex=to=(x) ~serializers=s ~serializers.s.name=topic",
-                "no regex_extractor matches",
-            ),
             (
                 "sinks.k1.allowTopicOverride=false sinks.k1.kafka.topic=%{topic}",
                 "give the sink a topic",
@@ -280,6 +239,7 @@ a1.sinks.k1.kafka.topic = clean
     #[test]
     fn a_copy_that_does_not_loop_gets_no_warning() {
         for settings in [
+            "",
             "sources.r1.setTopicHeader=false",
             "sources.r1.topicHeader=origin",
             "sinks.k1.allowTopicOverride=false",

@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use dohle_client::{ProducerRecord, Properties};
 use dohle_protocol::record::Header;
 use dohle_service::clock::now_ms;
@@ -14,8 +13,9 @@ use futures_util::future::BoxFuture;
 
 use super::arrived::Arrived;
 use crate::avro_event;
-use crate::event::Taken;
+use crate::event::{Event, Taken};
 use crate::failure::Failure;
+use crate::kafka::record::{self, ORIGIN};
 use crate::kafka::{self, TopicCheck, TopicWriter};
 use crate::settings::Settings;
 use crate::sink::{Delivered, Sink};
@@ -34,6 +34,8 @@ struct Records {
     topic: Template,
     /// An event may name another topic in this header.
     topic_header: Option<String>,
+    /// Whether a record from another cluster goes to the topic of the same name, and not to the sink's.
+    mirrors: bool,
     partition: Option<i32>,
     partition_header: Option<String>,
     timestamp_header: Option<String>,
@@ -79,6 +81,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
         records: Records {
             topic: template.ok()?,
             topic_header: allows_others.then_some(topic_header),
+            mirrors: settings.value("kafka.topic").is_empty() || !settings.value("allowTopicOverride").is_empty(),
             partition: (partition >= 0).then_some(partition),
             partition_header: settings.optional("partitionIdHeader"),
             timestamp_header: settings.optional("timestampHeader"),
@@ -113,17 +116,18 @@ impl Sink for Kafka {
 impl Kafka {
     async fn write(&mut self, batch: &[Taken]) -> Result<Delivered, Failure> {
         self.arrived.begin();
+        let cluster = Arc::clone(self.writer.producer().await?.cluster());
+        let cluster_id = cluster.metadata().cluster_id.clone().unwrap_or_default();
         let mut refused = Vec::new();
         let mut pending = Vec::with_capacity(batch.len());
         for (index, taken) in batch.iter().enumerate().filter(|(_, taken)| !self.arrived.contains(&taken.id)) {
-            match self.records.record(taken) {
+            match self.records.record(&taken.event, &cluster_id) {
                 Ok(record) => pending.push((index, record)),
                 Err(reason) => refused.push((index, reason)),
             }
         }
         let mut topics = topics_of(&pending);
         let is_routed = topics.iter().any(|topic| Some(&**topic) != self.records.topic.fixed());
-        let cluster = Arc::clone(self.writer.producer().await?.cluster());
         let unusable = self.topic_check.unusable(&cluster, &topics).await?;
         let mut denied = Vec::new();
         if !unusable.is_empty() {
@@ -165,13 +169,37 @@ fn topics_of(records: &[(usize, ProducerRecord)]) -> Vec<Arc<str>> {
 }
 
 impl Records {
-    fn record(&self, taken: &Taken) -> Result<ProducerRecord, String> {
-        let headers = &taken.event.headers;
-        let own_topic = self
-            .topic_header
-            .as_ref()
-            .and_then(|name| headers.get(name))
-            .filter(|topic| !topic.is_empty());
+    /// A Kafka source sets the topic header, too. Following that would send each record back to where it came from, without end.
+    fn topic_in_header<'a>(&self, event: &'a Event, cluster_id: &str) -> Option<&'a String> {
+        let topic = event.headers.get(self.topic_header.as_ref()?).filter(|topic| !topic.is_empty())?;
+        match event.headers.get(ORIGIN).and_then(|origin| origin.rsplit_once('/')) {
+            Some((cluster, origin)) if origin == topic && (cluster == cluster_id || !self.mirrors) => None,
+            _ => Some(topic),
+        }
+    }
+
+    /// The headers of the event's record, if it has one, and those that are configured.
+    fn record_headers(&self, event: &Event) -> Result<Vec<Header>, String> {
+        let mut headers = record::headers(event)?;
+        for name in self.headers.keys() {
+            let (Some(key), Some(value)) = (self.headers.get(name), event.headers.get(name)) else {
+                continue;
+            };
+            let carried = headers
+                .iter()
+                .rfind(|header| header.key == key)
+                .and_then(|header| header.value.as_deref());
+            if carried.map(record::text).as_ref() != Some(value) {
+                headers.retain(|header| header.key != key);
+                headers.push(Header::new(key.to_owned(), value.clone()));
+            }
+        }
+        Ok(headers)
+    }
+
+    fn record(&self, event: &Event, cluster_id: &str) -> Result<ProducerRecord, String> {
+        let headers = &event.headers;
+        let own_topic = self.topic_in_header(event, cluster_id);
         let topic: Arc<str> = match (own_topic, self.topic.fixed()) {
             (Some(topic), _) => topic.as_str().into(),
             (None, Some(topic)) => topic.into(),
@@ -197,15 +225,11 @@ impl Records {
         };
         let value = if self.in_flumes_format {
             let mut value = Vec::new();
-            avro_event::encode(&taken.event, &mut value);
-            value.into()
+            avro_event::encode(event, &mut value);
+            Some(value.into())
         } else {
-            taken.event.body.clone()
+            record::value(event)
         };
-        let named = self.headers.keys().filter_map(|name| {
-            let (key, value) = (self.headers.get(name)?.to_owned(), headers.get(name)?.to_owned());
-            Some(Header::new(key, value))
-        });
         Ok(ProducerRecord {
             topic,
             partition,
@@ -213,23 +237,25 @@ impl Records {
                 .timestamp_header
                 .as_ref()
                 .and_then(|name| headers.get(name)?.trim().parse().ok()),
-            key: headers.get("key").map(|key| Bytes::copy_from_slice(key.as_bytes())),
-            value: Some(value),
-            headers: named.collect(),
+            key: record::key(event),
+            value,
+            headers: self.record_headers(event)?,
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
-    use crate::event::{Event, EventId};
 
     fn records(pairs: &[(&str, &str)]) -> Records {
         let mut settings = Settings::of_pairs("a1.sinks.k1", pairs);
         Records {
             topic: Template::parse("logs-%{app}").unwrap(),
             topic_header: Some("topic".to_owned()),
+            mirrors: false,
             partition: None,
             partition_header: Some("p".to_owned()),
             timestamp_header: Some("timestamp".to_owned()),
@@ -239,25 +265,12 @@ mod tests {
         }
     }
 
-    fn taken(headers: &[(&str, &str)]) -> Taken {
-        let headers = headers
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-            .collect();
-        let id = EventId {
-            channel: "c".into(),
-            partition: 0,
-            offset: 0,
-            tag: None,
-        };
-        Taken {
-            event: Event {
-                headers,
-                body: Bytes::from_static(b"b"),
-            },
-            id,
-            leader_epoch: -1,
-        }
+    fn event(headers: &[(&str, &str)]) -> Event {
+        let mut event = Event::new("b");
+        event
+            .headers
+            .extend(headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
+        event
     }
 
     #[test]
@@ -296,30 +309,41 @@ mod tests {
     #[test]
     fn headers_route_an_event() {
         let records = records(&[("header.trace", "X-Trace")]);
-        let record = records
-            .record(&taken(&[
-                ("app", "web"),
-                ("key", "k"),
-                ("p", "2"),
-                ("timestamp", "7"),
-                ("trace", "t"),
-            ]))
-            .unwrap();
+        let made = |headers: &[(&str, &str)]| records.record(&event(headers), "here");
+        let record = made(&[("app", "web"), ("key", "k"), ("p", "2"), ("timestamp", "7"), ("trace", "t")]).unwrap();
         assert_eq!(
             (&*record.topic, record.partition, record.timestamp_ms),
             ("logs-web", Some(2), Some(7))
         );
         assert_eq!((record.key.unwrap(), record.value.unwrap()), (Bytes::from("k"), Bytes::from("b")));
         assert_eq!(record.headers, [Header::new("X-Trace", "t")]);
-        assert_eq!(&*records.record(&taken(&[("topic", "other")])).unwrap().topic, "other");
-        assert!(
-            records
-                .record(&taken(&[("topic", "no topic")]))
-                .unwrap_err()
-                .contains("not a valid topic name")
-        );
-        let internal = taken(&[("topic", "__consumer_offsets")]);
-        assert!(records.record(&internal).unwrap_err().contains("internal topic"));
-        assert!(records.record(&taken(&[("p", "two")])).unwrap_err().contains("not a number"));
+        assert_eq!(&*made(&[("topic", "other")]).unwrap().topic, "other");
+        assert!(made(&[("topic", "no topic")]).unwrap_err().contains("not a valid topic name"));
+        assert!(made(&[("topic", "__consumer_offsets")]).unwrap_err().contains("internal topic"));
+        assert!(made(&[("p", "two")]).unwrap_err().contains("not a number"));
+    }
+
+    #[test]
+    fn a_record_never_returns_to_its_own_topic() {
+        for (mirrors, topic, origin, expected) in [
+            (false, "raw", "here/raw", "logs-web"),
+            (true, "raw", "here/raw", "logs-web"),
+            (false, "raw", "there/raw", "logs-web"),
+            (true, "raw", "there/raw", "raw"),
+            (false, "routed", "here/raw", "routed"),
+        ] {
+            let records = Records { mirrors, ..records(&[]) };
+            let record = records.record(&event(&[("app", "web"), ("topic", topic), (ORIGIN, origin)]), "here");
+            assert_eq!(&*record.unwrap().topic, expected, "{mirrors} {topic} {origin}");
+        }
+    }
+
+    #[test]
+    fn a_configured_header_replaces_the_one_of_the_record_unless_they_are_equal() {
+        let records = records(&[("header.trace", "T")]);
+        let carried = (record::HEADERS, r#"[["T",{"base64":"/w=="}],["other","o"]]"#);
+        let headers = |trace| records.record_headers(&event(&[carried, ("trace", trace)])).unwrap();
+        assert_eq!(headers("/w=="), [Header::new("T", &b"\xff"[..]), Header::new("other", "o")]);
+        assert_eq!(headers("new"), [Header::new("other", "o"), Header::new("T", "new")]);
     }
 }

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use dohle_client::consumer::{ConsumeError, Offsets};
 use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord};
 use futures_util::future::BoxFuture;
@@ -16,7 +15,8 @@ use super::retry::put_until_taken;
 use crate::avro_event;
 use crate::event::Event;
 use crate::failure::Failure;
-use crate::kafka::{self, TopicFile, Watch, Watched};
+use crate::kafka::record::{self, ORIGIN};
+use crate::kafka::{self, Claim, Claimed, Subscription, TopicFile, Watch, Watched};
 use crate::limits::{GROUP_LEFT_WITHIN, GROUP_POLLED_EVERY};
 use crate::loss::Loss;
 use crate::pattern::Pattern;
@@ -27,14 +27,14 @@ mod schemas;
 
 use schemas::Schemas;
 
-enum Topics {
-    Named(Vec<String>),
-    Matching(Pattern),
-}
+/// Flume's default.
+const GROUP: &str = "flume";
 
 struct Kafka {
     config: ConsumerConfig,
-    topics: Topics,
+    topics: Subscription,
+    /// Of the default group.
+    claim: Option<Arc<Claim>>,
     topic_file: TopicFile,
     form: Form,
     schemas: Option<Schemas>,
@@ -50,6 +50,10 @@ struct Batch {
 struct Form {
     in_flumes_format: bool,
     topic_header: Option<String>,
+    /// Whether the events carry what only a Kafka sink needs.
+    is_forwarded: bool,
+    /// Known once the source is connected.
+    cluster_id: String,
     /// Headers of events, and what they are called in records.
     headers: BTreeMap<String, String>,
 }
@@ -74,10 +78,10 @@ fn read(settings: &mut Settings) -> Option<Kafka> {
         }
     }
     let topics = match settings.optional("kafka.topics.regex") {
-        Some(source) => Topics::Matching(Pattern::read(settings, "kafka.topics.regex", Some(&source), Pattern::name)?),
-        None => Topics::Named(settings.names("kafka.topics")),
+        Some(source) => Subscription::Matching(Pattern::read(settings, "kafka.topics.regex", Some(&source), Pattern::name)?, source),
+        None => Subscription::Named(settings.names("kafka.topics").into_iter().map(Arc::from).collect()),
     };
-    if matches!(&topics, Topics::Named(names) if names.is_empty()) {
+    if matches!(&topics, Subscription::Named(names) if names.is_empty()) {
         settings.refuse("kafka.topics", "it must name at least one topic, unless kafka.topics.regex does");
     }
     let headers = settings.group("header.");
@@ -88,14 +92,23 @@ fn read(settings: &mut Settings) -> Option<Kafka> {
     for key in ["batchDurationMillis", "backoffSleepIncrement", "maxBackoffSleep"] {
         settings.optional(key);
     }
+    let schemas = Schemas::read(settings);
+    let config = kafka::consumer(settings, &[("group.id", GROUP), ("max.poll.records", &batch_size)])?;
+    let has_default_group = settings.value("kafka.consumer.group.id").is_empty();
+    let claim = has_default_group.then(|| Claim::new(settings, &config.client, Claimed::Group(GROUP.to_owned(), topics.clone())));
+    let is_forwarded = settings.pipeline.is_forwarded;
+    settings.pipeline.fingerprint += &format!("destination {}\n", settings.pipeline.destination);
     Some(Kafka {
-        schemas: Schemas::read(settings),
-        config: kafka::consumer(settings, &[("group.id", "flume"), ("max.poll.records", &batch_size)])?,
+        schemas,
+        config,
+        claim,
         topics,
         topic_file: TopicFile::of("source", settings),
         form: Form {
             in_flumes_format: settings.flag("useFlumeEventFormat", false),
             topic_header: has_topic.then_some(topic_header),
+            is_forwarded,
+            cluster_id: String::new(),
             headers: headers
                 .keys()
                 .map(|name| (name.to_owned(), headers.get(name).unwrap_or_default().to_owned()))
@@ -107,25 +120,25 @@ fn read(settings: &mut Settings) -> Option<Kafka> {
 impl Source for Kafka {
     fn probe(&self) -> Option<BoxFuture<'_, Result<String, Failure>>> {
         let topics = match &self.topics {
-            Topics::Named(names) => names.clone(),
-            Topics::Matching(_) => Vec::new(),
+            Subscription::Named(names) => names.iter().map(ToString::to_string).collect(),
+            Subscription::Matching(..) => Vec::new(),
         };
         Some(Box::pin(kafka::check_reading(&self.config, topics)))
     }
 
-    fn run(self: Box<Self>, collector: Collector, stop: CancellationToken) -> BoxFuture<'static, Result<(), Failure>> {
+    fn run(mut self: Box<Self>, collector: Collector, stop: CancellationToken) -> BoxFuture<'static, Result<(), Failure>> {
         Box::pin(async move {
-            let Some(connected) = stop.run_until_cancelled(Consumer::connect(self.config.clone())).await else {
+            let connect = async {
+                if let Some(claim) = &self.claim {
+                    claim.granted().await;
+                }
+                self.topics.connect(&self.config, &self.topic_file).await
+            };
+            let Some(connected) = stop.run_until_cancelled(Box::pin(connect)).await else {
                 return Ok(());
             };
             let mut consumer = connected?;
-            match &self.topics {
-                Topics::Named(names) => consumer.subscribe(names.iter().map(String::as_str))?,
-                Topics::Matching(pattern) => {
-                    let pattern = pattern.clone();
-                    consumer.subscribe_matching(move |topic| pattern.is_match(topic, "the topic is not read") == Ok(true))?;
-                }
-            }
+            self.form.cluster_id = consumer.cluster().metadata().cluster_id.clone().unwrap_or_default();
             let outcome = self.read(&mut consumer, &collector, &stop).await;
             if let Err(error) = consumer.close(GROUP_LEFT_WITHIN).await {
                 tracing::debug!("cannot leave the consumer group cleanly: {error}");
@@ -144,10 +157,7 @@ impl Kafka {
             file: self.topic_file.clone(),
             written: Arc::default(),
         };
-        let mut watch = Watch::new(watched, consumer, &self.config, |topic| match &self.topics {
-            Topics::Named(names) => names.iter().any(|name| name == topic),
-            Topics::Matching(pattern) => pattern.is_match(topic, "the topic is not read") == Ok(true),
-        });
+        let mut watch = Watch::new(watched, consumer, &self.config, &self.topics);
         let mut batches = VecDeque::new();
         let outcome = self.pass_on(consumer, &mut watch, &mut batches, collector, stop).await;
         // The others are read again.
@@ -250,7 +260,11 @@ fn ends(records: &[ConsumerRecord]) -> Offsets {
 impl Form {
     fn event(&self, record: &ConsumerRecord) -> Event {
         let value = record.value.clone().unwrap_or_default();
-        let read = self.in_flumes_format.then(|| avro_event::decode(&mut value.clone()));
+        let is_encoded = self.in_flumes_format && record.value.is_some();
+        let read = is_encoded.then(|| {
+            let mut rest = value.clone();
+            avro_event::decode(&mut rest).filter(|_| rest.is_empty())
+        });
         if let Some(None) = read {
             let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
             tracing::warn!("record {offset} of {topic}-{partition} is not in Flume's format, and is passed on unchanged");
@@ -268,23 +282,27 @@ impl Form {
         for (name, key) in &self.headers {
             let found = record.headers.iter().rev().find(|header| header.key == key.as_bytes());
             if let Some(value) = found.and_then(|header| header.value.as_ref()) {
-                event.headers.insert(name.clone(), text_of(value));
+                event.headers.insert(name.clone(), record::text(value));
             }
         }
-        if let Some(key) = &record.key {
-            event.headers.insert("key".to_owned(), text_of(key));
+        record::copy_key_and_null(record, &mut event);
+        if self.is_forwarded {
+            record::copy_headers(&record.headers, &mut event);
+            let named = self.topic_header.as_ref().and_then(|name| event.headers.get(name));
+            if named.is_some_and(|topic| **topic == *record.topic) {
+                event
+                    .headers
+                    .insert(ORIGIN.to_owned(), format!("{}/{}", self.cluster_id, record.topic));
+            }
         }
         event
     }
 }
 
-fn text_of(bytes: &Bytes) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bytes::Bytes;
     use dohle_protocol::batch::TimestampType;
     use dohle_protocol::record::Header;
 
@@ -297,7 +315,7 @@ mod tests {
         ];
         let mut settings = Settings::of_pairs("a1.sources.r1", &pairs);
         let source = read(&mut settings).unwrap();
-        assert!(matches!(source.topics, Topics::Named(names) if names == ["old"]));
+        assert!(matches!(source.topics, Subscription::Named(names) if names == ["old".into()]));
         assert_eq!(source.config.group.unwrap().id, "readers");
         let problems: Vec<String> = settings.finish().iter().map(ToString::to_string).collect();
         assert_eq!(
@@ -329,6 +347,8 @@ mod tests {
         let mut form = Form {
             in_flumes_format: true,
             topic_header: Some("topic".to_owned()),
+            is_forwarded: false,
+            cluster_id: "C".to_owned(),
             headers: BTreeMap::from([("id".to_owned(), "trace".to_owned())]),
         };
         let event = form.event(&record);
@@ -336,7 +356,10 @@ mod tests {
         assert_eq!(headers, ["id=abc", "key=k", "offset=3", "partition=2", "timestamp=7", "topic=t"]);
         assert_eq!(event.body, "body");
         form.in_flumes_format = false;
-        assert_eq!(form.event(&record).body, value);
+        form.is_forwarded = true;
+        let event = form.event(&record);
+        assert_eq!((&event.body[..], &*event.headers[ORIGIN]), (&value[..], "C/t"));
+        assert_eq!(record::headers(&event).unwrap(), record.headers);
         assert_eq!(ends(&[record]).into_values().next().unwrap().offset, 4);
     }
 }

@@ -1,5 +1,7 @@
 //! The channel on a real disk, across restarts.
 
+use std::os::unix::fs::PermissionsExt;
+
 use super::*;
 
 fn channel(dir: &Path) -> FileChannel {
@@ -10,6 +12,7 @@ fn config(dir: &Path) -> Config {
     Config {
         name: "c1".to_owned(),
         dirs: vec![dir.to_owned()],
+        owner: None,
         marker: Marker::new(&dir.join("checkpoint"), "a1", "c1"),
         capacity: Capacity {
             events: 100_000,
@@ -34,6 +37,25 @@ fn bodies(batch: &[Taken]) -> Vec<String> {
         .iter()
         .map(|taken| String::from_utf8(taken.event.body.to_vec()).unwrap())
         .collect()
+}
+
+#[tokio::test]
+async fn the_default_directory_passes_to_another_agent_only_without_a_backlog() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = |owner: Option<&str>| {
+        FileChannel::open(Config {
+            owner: owner.map(str::to_owned),
+            ..config(folder.path())
+        })
+    };
+    drop(open(Some("web")).unwrap());
+    put(&open(Some("payroll")).unwrap(), 0..3).await;
+    let refusal = open(Some("web")).err().unwrap().to_string();
+    assert!(refusal.contains("3 undelivered events of another agent, payroll"), "{refusal}");
+    for owner in [Some("payroll"), None] {
+        assert_eq!(open(owner).unwrap().len(), 3);
+    }
+    assert_eq!(std::fs::metadata(folder.path().join(DIR)).unwrap().permissions().mode() & 0o027, 0);
 }
 
 #[tokio::test]

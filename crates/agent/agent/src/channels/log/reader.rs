@@ -13,11 +13,11 @@ use dohle_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 use dohle_service::clock::now_ms;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Format, Tags};
+use super::{ChannelTopic, Format, Tags};
 use crate::counters::ChannelCounters;
 use crate::event::{EventId, Taken};
 use crate::failure::Failure;
-use crate::kafka::{Watch, Watched, with_epoch};
+use crate::kafka::{Subscription, Watch, Watched, with_epoch};
 use crate::limits::BACKOFF;
 use crate::loss::Loss;
 use crate::outage::Outage;
@@ -32,6 +32,7 @@ const LEAVE_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Reader {
     pub(super) config: ConsumerConfig,
     pub(super) topic: Arc<str>,
+    pub(super) setup: Arc<ChannelTopic>,
     pub(super) format: Format,
     pub(super) tags: Arc<Tags>,
     pub(super) watched: Watched,
@@ -110,9 +111,13 @@ impl Reader {
         let mut outage = Outage::of(format!("the reader of topic {}", self.topic));
         let mut backoff = BACKOFF;
         loop {
+            let connect = async {
+                self.setup.ready().await;
+                self.subscription().connect(&self.config, &self.watched.file).await
+            };
             let connected = tokio::select! {
                 () = events.closed() => return,
-                connected = Consumer::connect(self.config.clone()) => connected,
+                connected = Box::pin(connect) => connected,
             };
             let failure = match connected {
                 Ok(consumer) => match self.read(consumer, &events, &mut commits, &mut outage, held).await {
@@ -129,6 +134,10 @@ impl Reader {
         }
     }
 
+    fn subscription(&self) -> Subscription {
+        Subscription::Named(vec![Arc::clone(&self.topic)])
+    }
+
     async fn read(
         &self,
         mut consumer: Consumer,
@@ -137,8 +146,7 @@ impl Reader {
         outage: &mut Outage,
         held: &mut Held,
     ) -> Result<(), ConsumeError> {
-        consumer.subscribe([Arc::clone(&self.topic)])?;
-        let mut watch = Watch::new(self.watched.clone(), &mut consumer, &self.config, |topic| *topic == *self.topic);
+        let mut watch = Watch::new(self.watched.clone(), &mut consumer, &self.config, &self.subscription());
         loop {
             watch.set_holds_deleted(held.of_deleted_topics() > 0);
             tokio::select! {

@@ -1,33 +1,47 @@
 //! Decodes the records of a Kafka source into JSON documents, with the schemas of a registry.
 //!
-//! A record that is itself at fault is reported as lost. While the registry is at fault the source waits, and commits nothing.
+//! A record that is itself at fault becomes a dead letter. While the registry is unavailable or lacks a schema, the source waits, and
+//! commits nothing.
 //!
-//! A null value becomes an empty event, and a key that is a string loses its quotes.
+//! A key that is a string loses its quotes.
 
-use dohle_client::{ConsumerRecord, Properties, TopicPartition};
+use std::collections::BTreeSet;
+
+use dohle_client::{ConsumerRecord, Properties};
 use dohle_registry_client::{DecodeError, Decoded, Decoder, Part, RegistryClient, RegistrySettings};
-use dohle_schema::JsonStyle;
+use dohle_schema::{JsonStyle, framing};
 use tokio_util::sync::CancellationToken;
 
 use super::Form;
+use crate::dead_letters::{DeadLetters, Letter};
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::kafka::partition_of;
+use crate::kafka::record::{self, HEADERS, KEY, KEY_BASE64};
 use crate::limits::{BACKOFF, DECODED_BYTES_MAX};
-use crate::loss::Loss;
 use crate::outage::Outage;
 use crate::settings::Settings;
 use crate::source::Collector;
 use crate::sources::retry::{Stopped, put_until_taken};
 
 const URL: &str = "schema.registry.url";
+const ABANDONED: &str = "schema.abandonedIds";
 
 pub(super) struct Schemas {
-    /// Such as `source r1`.
-    component: String,
+    /// The name of the source.
+    source: String,
     registry: RegistryClient,
     style: JsonStyle,
     decodes_keys: bool,
+    /// Ids or GUIDs of schemas that are not waited for, or `any`.
+    abandoned: BTreeSet<String>,
+    dead_letters: DeadLetters,
+}
+
+enum Undecoded {
+    /// No later attempt can succeed.
+    Invalid(String),
+    Postponed(Failure),
 }
 
 impl Schemas {
@@ -52,14 +66,16 @@ impl Schemas {
             .for_each(|(key, value)| kafka.set(key, value));
         let registry = RegistrySettings::read(&mut |key| settings.optional(key), &kafka).and_then(|registry| registry.client());
         Some(Schemas {
-            component: format!("source {}", settings.name()),
+            source: settings.name().to_owned(),
+            abandoned: settings.names(ABANDONED).into_iter().collect(),
+            dead_letters: DeadLetters::read(settings),
             registry: registry.map_err(|reason| settings.refuse(URL, reason)).ok()?,
             style,
             decodes_keys,
         })
     }
 
-    /// Returns when the channels have the events of all records, or their loss is on record.
+    /// Returns when the channels have the events of all records, except for the dead letters.
     pub(super) async fn put(
         &self,
         records: &[ConsumerRecord],
@@ -68,14 +84,20 @@ impl Schemas {
         stop: &CancellationToken,
     ) -> Result<(), Stopped> {
         let mut decoder = Decoder::new(self.registry.clone(), self.style);
-        let (mut events, mut bytes, mut undecodable) = (Vec::new(), 0, Undecodable::default());
+        let mut letters = Vec::new();
+        let (mut events, mut bytes) = (Vec::new(), 0);
         for record in records {
             match self.event_with_retries(&mut decoder, record, form, stop).await? {
                 Ok(event) => {
-                    bytes += event.body.len() + event.headers.get("key").map_or(0, String::len);
+                    bytes += event.body.len() + event.headers.get(KEY).map_or(0, String::len);
                     events.push(event);
                 }
-                Err(reason) => undecodable.add(record, reason),
+                Err(reason) => letters.push(Letter {
+                    component: self.source.clone(),
+                    event: form.event(record),
+                    id: None,
+                    reason: format!("record {} of {} cannot be decoded: {reason}", record.offset, partition_of(record)),
+                }),
             }
             if bytes >= DECODED_BYTES_MAX {
                 put_until_taken(collector, stop, || events.clone()).await?;
@@ -83,9 +105,26 @@ impl Schemas {
             }
         }
         put_until_taken(collector, stop, || events.clone()).await?;
-        // Only now: a source that stops earlier reads these records again.
-        undecodable.losses().for_each(|loss| collector.counters().losses.record(loss));
+        let Some(first) = letters.first() else { return Ok(()) };
+        let mut backoff = BACKOFF;
+        let mut outage = self.outage();
+        while let Err(failure) = stop
+            .run_until_cancelled(Box::pin(self.dead_letters.keep(letters.clone())))
+            .await
+            .ok_or(Stopped)?
+        {
+            outage.goes_on(&Failure::new(format!("{failure}; {}", first.reason)));
+            backoff.wait(stop).await;
+        }
+        outage.ends();
+        collector.counters().dead_letters.add(letters.len());
+        let (source, count, reason) = (&self.source, letters.len(), &first.reason);
+        tracing::warn!("source {source}: {count} events went to the dead letters, the first of them because: {reason}");
         Ok(())
+    }
+
+    fn outage(&self) -> Outage {
+        Outage::of(format!("source {}", self.source))
     }
 
     /// The inner error says what is wrong with the record.
@@ -100,11 +139,12 @@ impl Schemas {
         let decoded = loop {
             match stop.run_until_cancelled(self.event(decoder, record, form)).await.ok_or(Stopped)? {
                 Ok(event) => break Ok(event),
-                Err(DecodeError::Record(reason)) => break Err(reason),
-                Err(DecodeError::Registry(error)) => {
-                    let outage = outage.get_or_insert_with(|| Outage::of(&self.component));
-                    outage.goes_on(&Failure::new(error.to_string()));
+                Err(Undecoded::Invalid(reason)) => break Err(reason),
+                Err(Undecoded::Postponed(failure)) => {
+                    outage.get_or_insert_with(|| self.outage()).goes_on(&failure);
                     backoff.wait(stop).await;
+                    // A decoder remembers which schemas are missing.
+                    *decoder = Decoder::new(self.registry.clone(), self.style);
                 }
             }
         };
@@ -114,114 +154,56 @@ impl Schemas {
         Ok(decoded)
     }
 
-    async fn event(&self, decoder: &mut Decoder, record: &ConsumerRecord, form: &Form) -> Result<Event, DecodeError> {
+    async fn event(&self, decoder: &mut Decoder, record: &ConsumerRecord, form: &Form) -> Result<Event, Undecoded> {
         let mut event = form.event(record);
-        if let Some(Decoded { id, json, .. }) = decoder.decode(record, Part::Value).await? {
+        if let Some(Decoded { id, json, .. }) = self.decode(decoder, record, Part::Value).await? {
             event.body = json.into();
             event.headers.insert("schemaId".to_owned(), id.to_string());
         }
-        if !self.decodes_keys {
-            return Ok(event);
-        }
-        match decoder.decode(record, Part::Key).await {
-            Ok(None) => {}
+        if self.decodes_keys
+            && let Some(key) = self.decode(decoder, record, Part::Key).await?
+        {
+            event.headers.remove(KEY_BASE64);
             // A string loses its quotes, so that it can name a document or a row.
-            Ok(Some(key)) => drop(
-                event
-                    .headers
-                    .insert("key".to_owned(), serde_json::from_str(&key.json).unwrap_or(key.json)),
-            ),
-            Err(DecodeError::Record(reason)) => return Err(DecodeError::Record(format!("in its key, {reason}"))),
-            Err(error) => return Err(error),
+            event
+                .headers
+                .insert(KEY.to_owned(), serde_json::from_str(&key.json).unwrap_or(key.json));
+        }
+        // A copy must not name the schema of what is JSON now.
+        if event.headers.remove(HEADERS).is_some() {
+            let is_stale =
+                |name: &[u8]| name == Part::Value.header().as_bytes() || (self.decodes_keys && name == Part::Key.header().as_bytes());
+            record::copy_headers(record.headers.iter().filter(|header| !is_stale(&header.key)), &mut event);
         }
         Ok(event)
     }
-}
 
-/// The records of a batch that cannot be decoded. Those at consecutive offsets are one loss: after a burst of losses the journal merges
-/// them, keeps only the first offset, and is written later than the offsets are committed.
-#[derive(Default)]
-struct Undecodable(Vec<Run>);
-
-struct Run {
-    partition: TopicPartition,
-    first: i64,
-    last: i64,
-    bytes: u64,
-    /// Of the first record.
-    reason: String,
-}
-
-impl Undecodable {
-    fn add(&mut self, record: &ConsumerRecord, reason: String) {
-        let (partition, bytes) = (partition_of(record), record.value.as_ref().map_or(0, |value| value.len() as u64));
-        match self.0.last_mut() {
-            Some(run) if run.partition == partition && run.last + 1 == record.offset => {
-                run.last = record.offset;
-                run.bytes += bytes;
-            }
-            _ => self.0.push(Run {
-                partition,
-                first: record.offset,
-                last: record.offset,
-                bytes,
-                reason,
-            }),
-        }
-    }
-
-    fn losses(self) -> impl Iterator<Item = Loss> {
-        self.0.into_iter().map(|run| {
-            let Run { first, last, reason, .. } = run;
-            Loss {
-                events: Some(last.abs_diff(first) + 1),
-                bytes: Some(run.bytes),
-                origin: format!("{}-{}", run.partition.topic, run.partition.partition),
-                reason: match first == last {
-                    true => format!("the record at offset {first} cannot be decoded: {reason}"),
-                    false => format!("the records at offsets {first} to {last} cannot be decoded; the first: {reason}"),
-                },
-            }
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use dohle_protocol::batch::TimestampType;
-
-    use super::*;
-
-    #[test]
-    fn records_at_consecutive_offsets_are_one_loss() {
-        let mut undecodable = Undecodable::default();
-        for (partition, offset) in (0..1000).map(|offset| (0, offset)).chain([(0, 1001), (1, 1002)]) {
-            let record = ConsumerRecord {
-                topic: "t".into(),
-                partition,
-                offset,
-                leader_epoch: 0,
-                timestamp_ms: 0,
-                timestamp_type: TimestampType::CreateTime,
-                key: None,
-                value: Some("ab".into()),
-                headers: Vec::new(),
-            };
-            undecodable.add(&record, format!("fault {offset}"));
-        }
-        let loss = |events, origin: &str, reason: &str| Loss {
-            events: Some(events),
-            bytes: Some(2 * events),
-            origin: origin.to_owned(),
-            reason: reason.to_owned(),
+    async fn decode(&self, decoder: &mut Decoder, record: &ConsumerRecord, part: Part) -> Result<Option<Decoded>, Undecoded> {
+        let reason = match decoder.decode(record, part).await {
+            Ok(decoded) => return Ok(decoded),
+            Err(DecodeError::Registry(error)) => return Err(Undecoded::Postponed(Failure::new(error))),
+            Err(DecodeError::Record(reason)) => reason,
         };
-        assert_eq!(
-            undecodable.losses().collect::<Vec<_>>(),
-            [
-                loss(1000, "t-0", "the records at offsets 0 to 999 cannot be decoded; the first: fault 0"),
-                loss(1, "t-0", "the record at offset 1001 cannot be decoded: fault 1001"),
-                loss(1, "t-1", "the record at offset 1002 cannot be decoded: fault 1002"),
-            ]
+        let (bytes, reason) = match part {
+            Part::Key => (&record.key, format!("in its key, {reason}")),
+            Part::Value => (&record.value, reason),
+        };
+        let header = record.headers.iter().rfind(|header| header.key == part.header());
+        let framed = framing::split(
+            bytes.as_deref().unwrap_or_default(),
+            header.and_then(|header| header.value.as_deref()),
         );
+        if let Some(id) = framed.map(|(id, _)| id)
+            && !self.abandoned.contains("any")
+            && !self.abandoned.contains(&id.to_string())
+            && decoder.schema(&record.topic, part, id).await.is_err()
+        {
+            return Err(Undecoded::Postponed(Failure::new(format!(
+                "record {} of {}: {reason}. Check {URL}, or restore the schema. To make its records dead letters, add {id} to {ABANDONED}",
+                record.offset,
+                partition_of(record)
+            ))));
+        }
+        Err(Undecoded::Invalid(reason))
     }
 }
