@@ -12,7 +12,24 @@ pub struct Property {
     /// Empty if the line begins with `=` or `:`.
     pub key: String,
     pub value: String,
+    /// The value with its escapes as they are written, on one line.
+    pub written: String,
     pub line: usize,
+}
+
+impl Property {
+    /// The value as a regular expression. An escape that the format does not define keeps its backslash, so `\d` and `\\d` both mean a digit.
+    pub fn pattern(&self) -> String {
+        let mut rest = self.written.chars().peekable();
+        unescape_until(&mut rest, |_| false, UnknownEscapes::Keep, self.line).unwrap_or_else(|_| self.value.clone())
+    }
+}
+
+/// What becomes of the backslash in an escape that the format does not define.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum UnknownEscapes {
+    Drop,
+    Keep,
 }
 
 /// Why a file is refused.
@@ -103,15 +120,22 @@ fn ends_in_continuation(line: &str) -> bool {
 
 fn property(logical: &str, line: usize) -> Result<Property, PropertiesError> {
     let mut rest = logical.chars().peekable();
-    let key = unescape_until(&mut rest, |character| is_blank(character) || matches!(character, '=' | ':'), line)?;
+    let ends_key = |character| is_blank(character) || matches!(character, '=' | ':');
+    let key = unescape_until(&mut rest, ends_key, UnknownEscapes::Drop, line)?;
     while rest.next_if(|&character| is_blank(character)).is_some() {}
     rest.next_if(|&character| matches!(character, '=' | ':'));
     while rest.next_if(|&character| is_blank(character)).is_some() {}
-    let value = unescape_until(&mut rest, |_| false, line)?;
-    Ok(Property { key, value, line })
+    let written = rest.clone().collect();
+    let value = unescape_until(&mut rest, |_| false, UnknownEscapes::Drop, line)?;
+    Ok(Property { key, value, written, line })
 }
 
-fn unescape_until(rest: &mut Peekable<Chars<'_>>, is_end: impl Fn(char) -> bool, line: usize) -> Result<String, PropertiesError> {
+fn unescape_until(
+    rest: &mut Peekable<Chars<'_>>,
+    is_end: impl Fn(char) -> bool,
+    unknown: UnknownEscapes,
+    line: usize,
+) -> Result<String, PropertiesError> {
     let mut text = String::new();
     while let Some(character) = rest.next_if(|&character| !is_end(character)) {
         if character != '\\' {
@@ -124,6 +148,9 @@ fn unescape_until(rest: &mut Peekable<Chars<'_>>, is_end: impl Fn(char) -> bool,
             Some('r') => text.push('\r'),
             Some('f') => text.push('\x0c'),
             Some('u') => text.push(unicode_escape(rest).ok_or(PropertiesError::BadUnicodeEscape { line })?),
+            // Java writes these with a backslash.
+            Some(special @ ('\\' | ' ' | '=' | ':' | '#' | '!')) => text.push(special),
+            Some(other) if unknown == UnknownEscapes::Keep => text.extend(['\\', other]),
             Some(other) => text.push(other),
             None => {}
         }

@@ -47,6 +47,17 @@ fn g7_continuations_and_escapes() {
 }
 
 #[test]
+fn a_pattern_keeps_the_backslash_of_an_undefined_escape() {
+    for (written, pattern) in [
+        (r"\d{4}\b\.\[\p{L}\1", r"\d{4}\b\.\[\p{L}\1"),
+        (r"\\d+\.\\s\\\\", r"\d+\.\s\\"),
+        (r"(?\:a)(?\=b)(?\!\#)\ \t\u0041", "(?:a)(?=b)(?!#) \tA"),
+    ] {
+        assert_eq!(parse(format!("a={written}").as_bytes()).unwrap()[0].pattern(), pattern);
+    }
+}
+
+#[test]
 fn g7_the_last_of_two_stays_last() {
     assert_eq!(pairs("a=1\na=2"), [pair("a", "1"), pair("a", "2")]);
 }

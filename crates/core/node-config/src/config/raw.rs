@@ -120,7 +120,7 @@ impl RawConfig {
             path: path.to_path_buf(),
             source,
         })?;
-        for Property { key, value, line } in found {
+        for Property { key, value, line, .. } in found {
             let origin = format!("{} line {line}", path.display());
             let bytes = key.len() + value.len();
             if key.is_empty() {

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use dohle_client::admin::any_groups::GroupType;
 use dohle_client::admin::groups::GroupListing;
+use dohle_text::columns;
 
 use crate::arguments::{run_tool_reporting, usage};
 use crate::connect::{ServerArgs, block_on};
@@ -102,8 +103,8 @@ fn write_groups(out: &mut impl Write, groups: &[GroupListing]) -> io::Result<()>
         [&group.id, &kind, &group.protocol_type].map(|text| terminal::cell(text))
     };
     let rows: Vec<[String; 3]> = groups.iter().map(row).collect();
-    let width = rows.iter().flatten().map(|cell| cell.chars().count()).fold(20, usize::max);
-    let padded = |cell: &str| cell.to_owned() + &" ".repeat(width - cell.chars().count());
+    let width = rows.iter().flatten().map(|cell| columns::width(cell)).fold(20, usize::max);
+    let padded = |cell: &str| columns::pad(cell, width);
     writeln!(out, "{}", ["GROUP", "TYPE", "PROTOCOL"].map(padded).join(" "))?;
     rows.iter()
         .try_for_each(|row| writeln!(out, "{} ", row.each_ref().map(|cell| padded(cell)).join(" ")))

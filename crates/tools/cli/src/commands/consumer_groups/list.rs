@@ -54,7 +54,13 @@ fn write_list(out: &mut impl Write, groups: &[GroupListing], with_state: bool, w
         known.map_or("Unknown", |name| name).to_owned()
     };
     // Kafka leaves ten blanks behind the longest name.
-    let width = groups.iter().map(|group| group.id.chars().count()).max().unwrap_or(0).max(15) + 10;
+    let width = groups
+        .iter()
+        .map(|group| dohle_text::columns::width(&group.id))
+        .max()
+        .unwrap_or(0)
+        .max(15)
+        + 10;
     let mut columns = vec![("GROUP", width)];
     if with_type {
         columns.push(("TYPE", 20));
