@@ -265,6 +265,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Events of sink {{ $labels.sink }} exist only on the disk of {{ $labels.instance }}. Keep that disk until they are delivered."
+      - alert: AgentEventsAltered
+        expr: rate(dohle_agent_source_timestamp_errors_total[15m]) > 0 or rate(dohle_agent_source_encoding_errors_total[15m]) > 0 or rate(dohle_agent_sink_events_altered_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Events of {{ $labels.instance }} have an unreadable time or invalid bytes. Correct the time's pattern, or inputCharset."
       - alert: AgentDeadLetters
         expr: rate(dohle_agent_sink_dead_letters_total[15m]) > 0
         labels: {severity: warning}

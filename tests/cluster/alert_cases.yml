@@ -49,5 +49,6 @@ TableWarning: {dohle_table_warnings: [0, 1]}
 AgentSinkBlocked: {dohle_agent_sink_blocked_seconds: [300, 301]}
 AgentSinkFailing: {dohle_agent_sink_failing: [0, 1]}
 AgentEventsDeferred: {dohle_agent_sink_deferred_lag_events: [0, 1]}
+AgentEventsAltered: {dohle_agent_sink_events_altered_total: [0, 1]}
 AgentDeadLetters: {dohle_agent_sink_dead_letters_total: [0, 1]}
 AgentUndecodableRecords: {dohle_agent_source_dead_letters_total: [0, 1]}

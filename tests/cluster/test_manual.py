@@ -10,6 +10,7 @@ import re
 import shutil
 import signal
 import socket
+import ssl
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -26,6 +27,7 @@ from harness.load import QUIET
 from harness.manual import TIMEOUT_S, Machine, Page, Process, Site, blocks_of, check_stays_in_test, wait_until
 from harness.node import ROOT
 from harness.polling import poll
+from harness.search import Search
 from harness.tables import extension_files
 
 FOLDERS = ("docs/getting-started", "docs/operating")
@@ -677,6 +679,38 @@ def agent(page: Page, site: Site) -> None:
     assert "a-collected-line" in "".join(consume(site, 1, "--topic a1.c1 --from-beginning"))
     one.run(page["translate"])
     assert "[source r1]" in (one.folder / "agent.conf").read_text()
+
+
+@scenario("docs/operating/agent/production.md")
+def agent_in_production(page: Page, site: Site) -> None:
+    one, authority = site["one"], Authority(site.folder / "search")
+    one.start("dohle start --secure --listen one.example:9092 --set offsets.topic.num.partitions=1").wait_for()
+    one.run(page["dohle acls"])
+    one.write("/etc/dohle/authority.pem", (one.folder / "dohle-data/security/authority.pem").read_text())
+    shutil.copy(authority.path, one.folder / "etc/dohle/search-ca.pem")
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(authority.sign("search"))
+    (sample,) = (block.text for block in blocks_of("docs/operating/agent/production.md") if block.language == "text")
+    log = one.folder / "var/log/shop/app.log"
+    log.parent.mkdir(parents=True)
+    log.write_bytes(f"{sample}2026-03-06 00:00:00.000 INFO 완료\n".encode("cp949") + b"2026-13-01 00:00:00.000 \xff\n")
+    search = Search().start(tls)
+    try:
+        site.map_port("search", 9200, search.port)
+        one.write("shop.conf", page["shop.conf"])
+        agent = one.start(page["agent run"])
+        assert search.wait_for(3, TIMEOUT_S), agent.output()
+        for counter in "source_timestamp_errors", "source_encoding_errors", "sink_events_altered":
+            one.run("curl -sS -H 'Accept: text/plain' http://localhost:41414/metrics", expect=rf"{counter}_total\S* 1\n")
+    finally:
+        search.stop()
+    documents = {index: json.loads(document) for (index, _), document in search.documents.items()}
+    trace, next_day = documents.pop("shop-2026-03-05"), documents.pop("shop-2026-03-06")
+    assert (trace["@message"], trace["@timestamp"]) == (sample.strip().replace("4111-1111-1111", "****"), "2026-03-04T23:30:00.250Z")
+    assert next_day["@message"].endswith("완료")
+    (damaged,) = documents.values()
+    assert base64.b64decode(damaged["@message_base64"]).endswith(b" \xff")
+    assert (damaged["@fields"]["timestampError"], damaged["@fields"]["encodingError"]) == ("unreadable", "kept")
 
 
 @scenario("docs/operating/agent/delivery.md")

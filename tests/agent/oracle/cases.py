@@ -37,6 +37,7 @@ class Reason(enum.Enum):
     HTTP_REFUSED = "Flume refuses the whole request for a defect that leaves no doubt about its events"
     HTTP_FOREIGN = "Flume makes an empty event of an object without headers and body; the agent keeps the object as the body"
     UNMATCHED_GROUP = "Flume sets a header to null if its group matches nothing; the agent leaves it as it is"
+    YEARLESS = "Flume puts a date without a year into 2000; the agent takes the latest year in which it is at most a month ahead"
     BAD_TIME = "Flume fails the whole batch for an event whose time is missing or unreadable"
 
 

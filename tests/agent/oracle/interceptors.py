@@ -1,11 +1,12 @@
 """Settings of interceptors and of paths with escape sequences, and events for them."""
 
+import calendar
 import datetime
 import random
 import zoneinfo
 from collections.abc import Iterator
 
-from .cases import Case, Event, Pipeline, Reason, invalid_text, text
+from .cases import ZONE, Case, Event, Pipeline, Reason, invalid_text, text
 
 SETTINGS = [
     {"type": "timestamp"},
@@ -71,7 +72,17 @@ def timed_event(choices: random.Random, form: str) -> Case:
     zone = choices.choice(["UTC", "America/New_York", "America/Los_Angeles"])
     day = datetime.datetime(2024, 1, 1, 4, tzinfo=zoneinfo.ZoneInfo(zone)) + datetime.timedelta(days=choices.randrange(730))
     written = (day + datetime.timedelta(seconds=choices.uniform(0, 20 * 3600))).strftime(form.format(zone=zone))
-    return Case((written.lower() if "%Z" not in form and "zone" not in form and choices.random() < 0.2 else written).encode())
+    data = (written.lower() if "%Z" not in form and "zone" not in form and choices.random() < 0.2 else written).encode()
+    if "%y" in form.lower():
+        return Case(data)
+    return Case(data, reasons=[Reason.YEARLESS], meant=[Event({"time": str(latest_ms(written, form))}, data)])
+
+
+def latest_ms(written: str, form: str) -> int:
+    limit = datetime.datetime.now(zoneinfo.ZoneInfo(ZONE)) + datetime.timedelta(days=31)
+    time = datetime.datetime.strptime(f"2000 {written}", "%Y " + form.replace("%-", "%")).replace(tzinfo=limit.tzinfo)
+    years = (year for year in range(limit.year, 2000, -1) if calendar.isleap(year) or (time.month, time.day) != (2, 29))
+    return int(next(found for year in years if (found := time.replace(year=year)) <= limit).timestamp()) * 1000
 
 
 def routed_event(choices: random.Random) -> Case:

@@ -168,6 +168,10 @@ class Run:
             number = int(headers.pop(CASE_HEADER, markers))
             if headers.get("timestamp", "").isdigit():
                 headers["timestamp"] = self.lasting(int(headers["timestamp"]), pipeline.cases[number])
+            if "syslog" in pipeline.source["type"] and not self.is_flume:
+                assert (headers.pop("timestampError", None) is not None) == (headers.get("timestamp") == NOW), (headers, body)
+            if "decodeErrorPolicy" in pipeline.source and not self.is_flume:
+                assert (headers.pop("encodingError", None) == "replaced") == ("\ufffd".encode() in body), (headers, body)
             found[number].append(Event({} if pipeline.path else headers, body))
         return found
 

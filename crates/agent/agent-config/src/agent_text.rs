@@ -8,12 +8,25 @@ use dohle_text::properties::{self, Property};
 use crate::outside::Outside;
 use crate::problem::{Problem, Severity};
 use crate::short_form;
-use crate::variables::Variables;
+use crate::variables::{Read, Variables};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub value: String,
+    /// The value if it is a regular expression: see [`Property::pattern`].
+    pub pattern: String,
     pub line: usize,
+}
+
+impl Entry {
+    /// For a value that does not come from a property file.
+    pub fn literal(value: &str, line: usize) -> Entry {
+        Entry {
+            value: value.to_owned(),
+            pattern: value.to_owned(),
+            line,
+        }
+    }
 }
 
 /// What an agent consists of.
@@ -108,13 +121,14 @@ impl AgentText {
         if property.value.trim().is_empty() {
             return self.warn(property, "the value is empty, so the key is ignored");
         }
-        let written = property.value.trim();
-        let value = match variables.map_or_else(|| Ok(written.to_owned()), |variables| variables.replace(written)) {
-            Ok(value) => value,
-            Err(reason) => return self.note(property, Severity::Error, reason),
+        let text = |read: Read| variables.map_or_else(|| Ok(read(property).trim().to_owned()), |known| known.replace(property, read));
+        let (value, pattern) = match (text(|property| property.value.clone()), text(Property::pattern)) {
+            (Ok(value), Ok(pattern)) => (value, pattern),
+            (Err(reason), _) | (_, Err(reason)) => return self.note(property, Severity::Error, reason),
         };
         let entry = Entry {
             value,
+            pattern,
             line: property.line,
         };
         let (kind, rest) = rest.split_once('.').map_or((rest, None), |(kind, rest)| (kind, Some(rest)));

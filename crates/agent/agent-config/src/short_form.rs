@@ -47,8 +47,8 @@ pub(crate) fn expand(properties: Vec<Property>) -> Result<Expanded, Problem> {
         expanded.add(section, channels.map_or(&[], |(_, names)| names));
     }
     for ((agent, kind), (line, names)) in lists {
-        let (key, value) = (format!("{agent}.{}", kind.key()), names.join(" "));
-        expanded.properties.push(Property { key, value, line });
+        let key = format!("{agent}.{}", kind.key());
+        expanded.properties.push(unwritten(&key, &names.join(" "), line));
     }
     Ok(expanded)
 }
@@ -62,8 +62,7 @@ impl Expanded {
         if let Some((key, value)) = implied(kind, channels)
             && section.properties.iter().all(|property| property.key.trim() != key)
         {
-            let (key, value, line) = (key.to_owned(), value.to_owned(), section.line);
-            section.properties.push(Property { key, value, line });
+            section.properties.push(unwritten(key, value, section.line));
         }
         let path = format!("{}.{}.{}", section.agent, kind.key(), section.name);
         for property in section.properties {
@@ -71,6 +70,16 @@ impl Expanded {
             self.properties.push(Property { key, ..property });
         }
         self.headings.insert(path, section.line);
+    }
+}
+
+/// A property that follows from the headings. Its value has only names, which need no escapes.
+fn unwritten(key: &str, value: &str, line: usize) -> Property {
+    Property {
+        key: key.to_owned(),
+        value: value.to_owned(),
+        written: value.to_owned(),
+        line,
     }
 }
 

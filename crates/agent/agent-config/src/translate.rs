@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dohle_text::properties::{Style, format_line};
+use dohle_text::properties::{Property, Style, format_line};
 
 use crate::agent_text::{AgentText, Component, Kind};
 use crate::problem::Problem;
@@ -19,7 +19,7 @@ const ORDER: [Kind; 5] = [Kind::Filter, Kind::Source, Kind::Channel, Kind::Sink,
 /// If the file has no such agent, or a name cannot stand in a heading.
 pub fn translate(bytes: &[u8], name: Option<&str>) -> Result<String, Problem> {
     let (mut agent, properties) = AgentText::read_with(bytes, name, None)?;
-    let mut others: BTreeMap<&str, &str> = properties.iter().map(|other| (other.key.trim(), other.value.trim())).collect();
+    let mut others: BTreeMap<&str, &Property> = properties.iter().map(|other| (other.key.trim(), other)).collect();
     let components: Vec<(Kind, Component)> = ORDER
         .into_iter()
         .flat_map(|kind| agent.take_components(kind).into_iter().map(move |component| (kind, component)))
@@ -34,10 +34,10 @@ pub fn translate(bytes: &[u8], name: Option<&str>) -> Result<String, Problem> {
         let mut entries: Vec<_> = component.entries.iter().collect();
         entries.sort_by_key(|(key, entry)| (*key != "type", entry.line));
         for (key, entry) in entries {
-            others.remove(format!("{}.{key}", component.path).as_str());
+            let property = others.remove(format!("{}.{key}", component.path).as_str());
             values.push(entry.value.as_str());
             if implied(*kind, &channels) != Some((key, &entry.value)) {
-                sections += &format_line(key, &entry.value, Style::Readable);
+                sections += &line(key, &entry.value, property.filter(|property| property.line == entry.line));
             }
         }
     }
@@ -46,13 +46,21 @@ pub fn translate(bytes: &[u8], name: Option<&str>) -> Result<String, Problem> {
     while let Some(value) = values.pop() {
         for (variable, _) in value.split("${").skip(1).filter_map(|rest| rest.split_once('}')) {
             let key = variable.split_once(":-").map_or(variable, |(key, _)| key);
-            if let Some(value) = others.remove(key) {
-                text += &format_line(key, value, Style::Readable);
-                values.push(value);
+            if let Some(property) = others.remove(key) {
+                text += &line(key, property.value.trim(), Some(property));
+                values.push(property.value.trim());
             }
         }
     }
     Ok(text + &sections)
+}
+
+/// A value that reads differently as a pattern stays as it is written: only the agent knows which keys are patterns.
+fn line(key: &str, value: &str, property: Option<&Property>) -> String {
+    match property.filter(|property| property.pattern() != property.value) {
+        Some(property) => format!("{} {}\n", format_line(key, "", Style::Readable).trim_end(), property.written),
+        None => format_line(key, value, Style::Readable),
+    }
 }
 
 fn heading(kind: &str, name: &str, line: usize) -> Result<String, Problem> {
@@ -82,6 +90,16 @@ mod tests {
         assert_eq!(translate(flume.as_bytes(), Some("a")).unwrap(), short);
         assert_eq!(translate(short.as_bytes(), None).unwrap(), short);
         assert_eq!(translate(b"\na.sinks=${env:SINKS}", None).unwrap_err().line, 2);
+    }
+
+    #[test]
+    fn a_pattern_keeps_its_backslashes_in_variables_and_in_the_short_form() {
+        let flume = "digit=\\d\na.sources=r\na.sources.r.regex=${digit}\\.\\\\s\n";
+        for text in [flume.to_owned(), translate(flume.as_bytes(), None).unwrap()] {
+            let mut agent = AgentText::read(text.as_bytes(), None, &Outside::default()).unwrap();
+            let entry = &agent.take_components(Kind::Source)[0].entries["regex"];
+            assert_eq!((&*entry.value, &*entry.pattern), (r"d.\s", r"\d\.\s"), "{text}");
+        }
     }
 
     fn meaning(text: &str) -> Vec<(String, String, String)> {

@@ -7,9 +7,12 @@ use dohle_text::properties::Property;
 use crate::limits;
 use crate::outside::Outside;
 
+/// Reads a property as a plain value or as a pattern.
+pub(crate) type Read = fn(&Property) -> String;
+
 pub(crate) struct Variables<'a> {
     outside: &'a Outside,
-    keys: BTreeMap<&'a str, &'a str>,
+    keys: BTreeMap<&'a str, &'a Property>,
     /// Names of the filters whose keys are variables of the environment.
     filters: BTreeSet<&'a str>,
 }
@@ -18,23 +21,21 @@ impl<'a> Variables<'a> {
     pub(crate) fn new(outside: &'a Outside, properties: &'a [Property], filters: BTreeSet<&'a str>) -> Variables<'a> {
         Variables {
             outside,
-            keys: properties
-                .iter()
-                .map(|property| (property.key.trim(), property.value.trim()))
-                .collect(),
+            keys: properties.iter().map(|property| (property.key.trim(), property)).collect(),
             filters,
         }
     }
 
     /// What has no meaning here stays as it is: it may have one for a shell, or in a pattern.
-    pub(crate) fn replace(&self, value: &str) -> Result<String, String> {
+    pub(crate) fn replace(&self, property: &Property, read: Read) -> Result<String, String> {
         let mut left = limits::VARIABLES_PER_VALUE_MAX;
-        self.replace_within(value, &mut left)
+        self.replace_within(property, read, &mut left)
     }
 
-    fn replace_within(&self, value: &str, left: &mut usize) -> Result<String, String> {
+    fn replace_within(&self, property: &Property, read: Read, left: &mut usize) -> Result<String, String> {
+        let value = read(property);
         let mut replaced = String::new();
-        let mut rest = value;
+        let mut rest = value.trim();
         while let Some((before, tail)) = rest.split_once("${")
             && let Some((name, after)) = tail.split_once('}')
         {
@@ -44,7 +45,7 @@ impl<'a> Variables<'a> {
                 .ok_or("its variables are circular, or refer to too many others")?;
             match self.find(name)? {
                 Some(Found::Final(text)) => replaced.push_str(text),
-                Some(Found::OfFile(text)) => replaced.push_str(&self.replace_within(text, left)?),
+                Some(Found::OfFile(other)) => replaced.push_str(&self.replace_within(other, read, left)?),
                 None => replaced.extend(["${", name, "}"]),
             }
             if replaced.len() > limits::VALUE_BYTES_MAX {
@@ -77,7 +78,7 @@ impl<'a> Variables<'a> {
             return Ok(Some(Found::Final(found)));
         }
         Ok(match self.keys.get(name) {
-            Some(text) => Some(Found::OfFile(text)),
+            Some(property) => Some(Found::OfFile(property)),
             None => self.environment(name).or(default).map(Found::Final),
         })
     }
@@ -96,7 +97,7 @@ impl<'a> Variables<'a> {
 enum Found<'a> {
     /// Text in which nothing is replaced any more.
     Final(&'a str),
-    OfFile(&'a str),
+    OfFile(&'a Property),
 }
 
 /// The variable of the environment that says the same.

@@ -90,7 +90,7 @@ fn receiver(address: &str, mut keys: BTreeMap<String, String>) -> Result<Box<dyn
     let mut settings = Settings::new(Component {
         path: "avro-client".to_owned(),
         line: 0,
-        entries: keys.into_iter().map(|(key, value)| (key, Entry { value, line: 0 })).collect(),
+        entries: keys.into_iter().map(|(key, value)| (key, Entry::literal(&value, 0))).collect(),
     });
     let sink = sinks::MAKE_AVRO(&mut settings);
     match settings.finish().iter().find(|problem| problem.is_error()) {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::{Buf, Bytes};
 use dohle_schema::avro_container::{self, put_bytes, put_long};
 
+use crate::charset::escape_invalid;
 use crate::event::Event;
 
 pub(crate) fn encode(event: &Event, out: &mut Vec<u8>) {
@@ -32,7 +33,7 @@ pub(crate) fn decode(input: &mut Bytes) -> Option<Event> {
             take_long(input)?;
         }
         for _ in 0..count.unsigned_abs() {
-            let text = |bytes: Bytes| String::from_utf8_lossy(&bytes).into_owned();
+            let text = |bytes: Bytes| escape_invalid(&bytes);
             let name = text(take_bytes(input)?);
             headers.insert(name, text(take_bytes(input)?));
         }

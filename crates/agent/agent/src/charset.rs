@@ -1,17 +1,100 @@
 //! Character encodings. Events hold UTF-8, or whatever came in its place.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
+use crate::event::Event;
+use crate::marks::ENCODING_ERROR;
 use crate::settings::Settings;
 
 mod java_names;
 
+const INPUT_CHARSET: &str = "inputCharset";
+
+/// In Flume, `file.encoding` changes how some sinks read bodies, and no source converts from it.
+fn check_java_default(settings: &mut Settings, key: &str) {
+    let default = settings.outside().java_property("file.encoding").map(str::to_owned);
+    if let Some(name) = default.filter(|name| encoding_named(name) != Some(UTF_8) && settings.optional(key).is_none()) {
+        settings.warn(
+            key,
+            format!("-Dfile.encoding={name} has no effect; to convert this source's text, set {key}={name}"),
+        );
+    }
+}
+
 /// The encoding with this name in Java, or this label on the web.
 pub(crate) fn encoding_named(name: &str) -> Option<&'static Encoding> {
     Encoding::for_label_no_replacement(name.as_bytes()).or_else(|| java_names::find(name))
+}
+
+/// What becomes of bytes that are invalid in an encoding. All but the first are the values of Flume's `decodeErrorPolicy`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum OnInvalid {
+    #[default]
+    Keep,
+    Replace,
+    Ignore,
+    Fail,
+}
+
+impl OnInvalid {
+    pub(crate) fn read(settings: &mut Settings, key: &str) -> OnInvalid {
+        match settings.one_of(key, "", &["FAIL", "REPLACE", "IGNORE"]) {
+            "FAIL" => OnInvalid::Fail,
+            "REPLACE" => OnInvalid::Replace,
+            "IGNORE" => OnInvalid::Ignore,
+            _ => OnInvalid::Keep,
+        }
+    }
+
+    /// Notes in an event what has become of its invalid bytes.
+    pub(crate) fn mark(self, headers: &mut BTreeMap<String, String>) {
+        let outcome = match self {
+            OnInvalid::Keep | OnInvalid::Fail => "kept",
+            OnInvalid::Replace => "replaced",
+            OnInvalid::Ignore => "dropped",
+        };
+        headers.insert(ENCODING_ERROR.to_owned(), outcome.to_owned());
+    }
+}
+
+/// The text in UTF-8, and whether all of it was valid. Text that is invalid in `encoding`, but already is UTF-8, is kept as a whole.
+pub(crate) fn decode(encoding: &'static Encoding, bytes: Bytes, on_invalid: OnInvalid) -> (Bytes, bool) {
+    match encoding.decode_without_bom_handling_and_without_replacement(&bytes) {
+        Some(Cow::Borrowed(_)) => return (bytes, true),
+        Some(Cow::Owned(text)) => return (text.into(), true),
+        None if on_invalid == OnInvalid::Keep && encoding.is_ascii_compatible() && str::from_utf8(&bytes).is_ok() => return (bytes, false),
+        None => {}
+    }
+    let mut decoder = encoding.new_decoder_without_bom_handling();
+    let (mut text, mut buffer, mut at) = (Vec::with_capacity(bytes.len()), [0; 1024], 0);
+    loop {
+        let (result, read, written) = decoder.decode_to_utf8_without_replacement(&bytes[at..], &mut buffer, true);
+        text.extend_from_slice(&buffer[..written]);
+        at += read;
+        match (result, on_invalid) {
+            (DecoderResult::InputEmpty, _) => return (text.into(), false),
+            (DecoderResult::OutputFull, _) | (_, OnInvalid::Ignore) => {}
+            (_, OnInvalid::Replace) => text.extend_from_slice("\u{fffd}".as_bytes()),
+            (DecoderResult::Malformed(length, after), _) => {
+                let end = at - usize::from(after);
+                text.extend_from_slice(&bytes[end - usize::from(length)..end]);
+            }
+        }
+    }
+}
+
+/// For a header, which must be text: a byte that is not UTF-8 is written as `\xNN`.
+pub(crate) fn escape_invalid(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text
 }
 
 /// How others write.
@@ -31,28 +114,42 @@ impl Charset {
         )
     }
 
+    /// Of a source. Each of Flume's has a key of its own for this, and all also take `inputCharset`.
+    pub(crate) fn of_source(settings: &mut Settings, key: &str) -> Charset {
+        let key = if settings.optional(INPUT_CHARSET).is_some() {
+            INPUT_CHARSET
+        } else {
+            key
+        };
+        check_java_default(settings, key);
+        Charset::read(settings, key)
+    }
+
     pub(crate) fn named(name: &str) -> Option<Charset> {
         let found = encoding_named(name)?;
         (found != UTF_16LE && found != UTF_16BE).then_some(Charset(found))
-    }
-
-    pub(crate) fn encoding(self) -> &'static Encoding {
-        self.0
     }
 
     pub(crate) fn encode(self, text: &str) -> Cow<'_, [u8]> {
         self.0.encode(text).0
     }
 
-    /// The text in UTF-8. What is said to be UTF-8 stays as it is, though some of it may not be.
-    pub(crate) fn read_text(self, bytes: Bytes) -> Bytes {
-        // ISO-2022-JP writes all its characters with the bytes of ASCII.
-        let is_ascii_text = self.0.is_ascii_compatible() && bytes.is_ascii();
-        if self == Charset::UTF_8 || is_ascii_text {
-            return bytes;
+    /// The text in UTF-8, and whether it was valid. Invalid bytes are kept. What is said to be UTF-8 is not checked.
+    pub(crate) fn read_text(self, bytes: Bytes) -> (Bytes, bool) {
+        if self == Charset::UTF_8 {
+            return (bytes, true);
         }
-        let (text, _) = self.0.decode_without_bom_handling(&bytes);
-        Bytes::from(text.into_owned())
+        decode(self.0, bytes, OnInvalid::Keep)
+    }
+
+    /// A line as an event.
+    pub(crate) fn event(self, line: Bytes) -> Event {
+        let (body, is_valid) = self.read_text(line);
+        let mut event = Event::new(body);
+        if !is_valid {
+            OnInvalid::Keep.mark(&mut event.headers);
+        }
+        event
     }
 }
 
@@ -61,8 +158,7 @@ impl Charset {
 pub(crate) enum FileCharset {
     /// A line ends with the same byte as in UTF-8.
     Narrow(Charset),
-    /// With the byte order, if the name of the encoding gives one.
-    Utf16(Option<ByteOrder>),
+    Utf16(ByteOrder),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,48 +170,48 @@ pub(crate) enum ByteOrder {
 impl FileCharset {
     pub(crate) const UTF_8: FileCharset = FileCharset::Narrow(Charset::UTF_8);
 
-    pub(crate) fn read(settings: &mut Settings, key: &str) -> FileCharset {
+    pub(crate) fn read(settings: &mut Settings) -> FileCharset {
+        check_java_default(settings, INPUT_CHARSET);
         let allowed = "an encoding such as UTF-8, UTF-16, ISO-8859-1, GBK or windows-1251";
-        settings.parsed(key, FileCharset::UTF_8, allowed, FileCharset::named)
+        settings.parsed(INPUT_CHARSET, FileCharset::UTF_8, allowed, FileCharset::named)
     }
 
-    /// Knows Java's names for UTF-16.
+    /// The encoding of a file that starts with these bytes, and the length of its byte order mark. A mark outweighs the configuration.
+    pub(crate) fn of_file(self, start: &[u8]) -> (FileCharset, u64) {
+        match start {
+            [0xef, 0xbb, 0xbf, ..] => (FileCharset::UTF_8, 3),
+            [0xfe, 0xff, ..] => (FileCharset::Utf16(ByteOrder::Big), 2),
+            [0xff, 0xfe, ..] => (FileCharset::Utf16(ByteOrder::Little), 2),
+            _ => (self, 0),
+        }
+    }
+
+    pub(crate) fn encoding(self) -> &'static Encoding {
+        match self {
+            FileCharset::Narrow(charset) => charset.0,
+            FileCharset::Utf16(ByteOrder::Big) => UTF_16BE,
+            FileCharset::Utf16(ByteOrder::Little) => UTF_16LE,
+        }
+    }
+
+    /// Knows Java's names for UTF-16. Without a byte order it is big-endian, as in Java.
     pub(crate) fn named(name: &str) -> Option<FileCharset> {
         Some(match name.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
-            "utf16" | "unicode" => FileCharset::Utf16(None),
-            "utf16be" | "xutf16be" | "iso10646ucs2" | "unicodebig" | "unicodebigunmarked" => FileCharset::Utf16(Some(ByteOrder::Big)),
-            "utf16le" | "xutf16le" | "xutf16lebom" | "unicodelittle" | "unicodelittleunmarked" => {
-                FileCharset::Utf16(Some(ByteOrder::Little))
+            "utf16" | "unicode" | "utf16be" | "xutf16be" | "iso10646ucs2" | "unicodebig" | "unicodebigunmarked" => {
+                FileCharset::Utf16(ByteOrder::Big)
             }
+            "utf16le" | "xutf16le" | "xutf16lebom" | "unicodelittle" | "unicodelittleunmarked" => FileCharset::Utf16(ByteOrder::Little),
             _ => FileCharset::Narrow(Charset::named(name)?),
         })
     }
 }
 
 impl ByteOrder {
-    /// The order of a file that starts with these bytes: that of its mark, else the `configured` one, else big-endian, as in Java.
-    pub(crate) fn of(start: &[u8], configured: Option<ByteOrder>) -> ByteOrder {
-        match start {
-            [0xfe, 0xff, ..] => ByteOrder::Big,
-            [0xff, 0xfe, ..] => ByteOrder::Little,
-            _ => configured.unwrap_or(ByteOrder::Big),
-        }
-    }
-
-    pub(crate) fn encoding(self) -> &'static Encoding {
-        if self == ByteOrder::Big { UTF_16BE } else { UTF_16LE }
-    }
-
     pub(crate) fn unit(self, bytes: &[u8]) -> u16 {
         match self {
             ByteOrder::Big => u16::from_be_bytes([bytes[0], bytes[1]]),
             ByteOrder::Little => u16::from_le_bytes([bytes[0], bytes[1]]),
         }
-    }
-
-    /// The text in UTF-8, with U+FFFD for what is malformed.
-    pub(crate) fn decode(self, bytes: &[u8]) -> Bytes {
-        Bytes::from(self.encoding().decode_without_bom_handling(bytes).0.into_owned())
     }
 }
 
@@ -125,12 +221,26 @@ mod tests {
 
     #[test]
     fn texts_of_others_become_utf_8() {
-        let read = |name: &str, bytes: &'static [u8]| Charset::named(name).unwrap().read_text(Bytes::from_static(bytes));
+        let read = |name: &str, bytes: &'static [u8]| Charset::named(name).unwrap().read_text(Bytes::from_static(bytes)).0;
         assert_eq!(read("ISO-8859-1", b"M\xfcnchen"), "München");
         assert_eq!(read("GBK", b"\xc8\xd5\xd6\xbe"), "日志");
         assert_eq!(read("utf8", b"a\xff"), &b"a\xff"[..]);
         assert_eq!(Charset::named("UTF-16"), None);
         assert_eq!(Charset::named("klingon"), None);
+    }
+
+    #[test]
+    fn invalid_bytes_are_retained_and_marked() {
+        let korean = Charset::named("MS949").unwrap();
+        assert_eq!(korean.event(Bytes::from_static(b"\xbc\xad\xbf\xef")), Event::new("서울"));
+        for (line, body) in [
+            (&b"\xbc\xad\xff \xbf"[..], ["서".as_bytes(), b"\xff \xbf"].concat()),
+            ("결제 승인".as_bytes(), "결제 승인".into()),
+        ] {
+            let event = korean.event(Bytes::from_static(line));
+            assert_eq!((&event.body[..], &*event.headers[ENCODING_ERROR]), (&body[..], "kept"));
+        }
+        assert_eq!(escape_invalid(b"\xc3\xa9 \xe9"), r"é \xe9");
     }
 
     #[test]
@@ -151,7 +261,7 @@ mod tests {
         ] {
             for name in names.split(' ') {
                 assert_eq!(
-                    Charset::named(name).expect(name).read_text(Bytes::from_static(bytes)),
+                    Charset::named(name).expect(name).read_text(Bytes::from_static(bytes)).0,
                     text,
                     "{name}"
                 );

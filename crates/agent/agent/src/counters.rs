@@ -18,6 +18,12 @@ impl Count {
         self.0.fetch_add(more as u64, Ordering::Relaxed);
     }
 
+    /// Returns the sum if it has reached another power of two, so that a warning that may apply to every event does not flood the log.
+    pub(crate) fn add_and_log(&self, more: usize) -> Option<u64> {
+        let before = self.0.fetch_add(more as u64, Ordering::Relaxed);
+        Some(before + more as u64).filter(|sum| sum.checked_ilog2() != before.checked_ilog2())
+    }
+
     pub(crate) fn subtract(&self, less: usize) {
         self.0.fetch_sub(less as u64, Ordering::Relaxed);
     }
@@ -51,6 +57,9 @@ pub(crate) struct SourceCounters {
     pub(crate) filtered: Count,
     /// Records that could not be decoded.
     pub(crate) dead_letters: Count,
+    /// Events with one of the [`marks`](crate::marks).
+    pub(crate) time_errors: Count,
+    pub(crate) encoding_errors: Count,
     pub(crate) open_connections: Count,
     /// Files of a spooling directory that are not begun.
     pub(crate) waiting_files: Count,
@@ -72,6 +81,8 @@ impl SourceCounters {
             ("GenericProcessingFail", self.interceptor_failures.get()),
             ("EventFilteredCount", self.filtered.get()),
             ("DeadLetterCount", self.dead_letters.get()),
+            ("TimestampErrorCount", self.time_errors.get()),
+            ("EncodingErrorCount", self.encoding_errors.get()),
             ("OpenConnectionCount", self.open_connections.get()),
             ("WaitingFileCount", self.waiting_files.get()),
         ]
@@ -115,6 +126,8 @@ pub(crate) struct SinkCounters {
     pub(crate) failures: Count,
     /// Events that went to the dead letters.
     pub(crate) refused: Count,
+    /// Events that were delivered with a substitute for their text or time.
+    pub(crate) altered: Count,
     /// Events that were moved to the deferred file, to be retried from there.
     pub(crate) deferred: Count,
     /// Events that are in the deferred file now.
@@ -146,6 +159,7 @@ impl SinkCounters {
             ("BatchEmptyCount", 0),
             ("EventWriteFail", self.failures.get()),
             ("DeadLetterCount", self.refused.get()),
+            ("AlteredEventCount", self.altered.get()),
             ("DeferredEventCount", self.deferred.get()),
             ("ChannelReadFail", 0),
             ("ConnectionCreatedCount", 0),

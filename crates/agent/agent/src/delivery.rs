@@ -277,6 +277,7 @@ impl CountedSink {
         if deferral != Deferral::Off {
             plan.sink.expect_deferral();
         }
+        plan.sink.count_in(Arc::clone(&counters));
         CountedSink {
             outage: Outage::of(format!("sink {}", plan.name)),
             name: plan.name,

@@ -51,16 +51,15 @@ impl Encryption {
     fn read(settings: &mut Settings, is_wanted: bool, mut password: Option<String>) -> Encryption {
         let mut setting = |kafkas: &str| {
             let (key, _) = KEYS.iter().find(|(_, known)| *known == kafkas)?;
-            // Flume has blanks between the names of protocols, Kafka commas.
-            let value = settings.optional(key).map(|value| match *key {
-                "include-protocols" => value.split_whitespace().collect::<Vec<_>>().join(","),
-                _ => value,
-            });
+            let value = match *key {
+                "include-protocols" => protocols(settings),
+                _ => settings.optional(key),
+            };
             value.or_else(|| password.take_if(|_| *key == "keystore-password"))
         };
         let read = TlsSettings::read(&mut setting);
-        // Protocols that are left out are too old to be known here; suites are chosen by their strength.
-        for prefix in ["exclude-", "include-cipher-suites", "excludeProtocols"] {
+        // Suites are chosen by their strength.
+        for prefix in ["exclude-cipher-suites", "include-cipher-suites"] {
             settings.group(prefix);
         }
         match read {
@@ -82,9 +81,34 @@ impl Encryption {
     }
 }
 
+/// The included protocols without the excluded ones, as Kafka lists them. `None` for all.
+fn protocols(settings: &mut Settings) -> Option<String> {
+    let excluded = [settings.names("exclude-protocols"), settings.names("excludeProtocols")].concat();
+    let mut included = settings.names("include-protocols");
+    if included.is_empty() && excluded.is_empty() {
+        return None;
+    }
+    if included.is_empty() {
+        included = ["TLSv1.2", "TLSv1.3"].map(str::to_owned).into();
+    }
+    included.retain(|protocol| !excluded.contains(protocol));
+    if included.is_empty() {
+        settings.refuse("exclude-protocols", "it leaves no protocol");
+    }
+    Some(included.join(","))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_excluded_protocol_is_not_offered() {
+        let offered = |pairs| protocols(&mut Settings::of_pairs("a1.sources.r1", pairs));
+        assert_eq!(offered(&[("exclude-protocols", "SSLv3 TLSv1.2")]).unwrap(), "TLSv1.3");
+        assert_eq!(offered(&[("excludeProtocols", "SSLv3")]).unwrap(), "TLSv1.2,TLSv1.3");
+        assert_eq!(offered(&[]), None);
+    }
     use crate::source::collecting;
     use crate::sources::serve_netcat;
     use dohle_client::Stream;

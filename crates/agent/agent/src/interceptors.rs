@@ -11,6 +11,7 @@ use crate::loss::Loss;
 use crate::settings::Settings;
 
 mod classify;
+mod event_time;
 mod exec;
 mod extract;
 mod filter;
@@ -19,6 +20,7 @@ mod json;
 mod json_path;
 mod replace;
 mod time_format;
+mod time_names;
 mod time_pattern;
 
 use exec::Exec;

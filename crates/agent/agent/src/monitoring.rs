@@ -99,6 +99,24 @@ const COUNTERS: &[(&str, &str, &str, &str)] = &[
         "source_dead_letters",
         "Records that could not be decoded, kept as dead letters",
     ),
+    (
+        "SOURCE",
+        "TimestampErrorCount",
+        "source_timestamp_errors",
+        "Events whose time was missing or unreadable",
+    ),
+    (
+        "SOURCE",
+        "EncodingErrorCount",
+        "source_encoding_errors",
+        "Events with bytes that are invalid in the configured encoding",
+    ),
+    (
+        "SINK",
+        "AlteredEventCount",
+        "sink_events_altered",
+        "Events that were delivered with a substitute for their text or time",
+    ),
     ("SINK", "EventWriteFail", "sink_failures", "Failed delivery attempts"),
     (
         "SINK",

@@ -115,7 +115,7 @@ impl Plan {
             reading.read_channel(channel);
         }
         for source in reading.components.sources.clone() {
-            reading.read_source(source);
+            reading.read_source(source.with_outside(outside));
         }
         let mut ungrouped = Vec::new();
         for sink in reading.components.sinks.clone() {

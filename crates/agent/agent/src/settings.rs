@@ -62,10 +62,7 @@ impl Settings {
     /// Each pair in a line of its own, behind one that names the component.
     #[cfg(test)]
     pub(crate) fn of_pairs(path: &str, pairs: &[(&str, &str)]) -> Settings {
-        let entry = |(line, (key, value)): (usize, &(&str, &str))| {
-            let value = (*value).to_owned();
-            ((*key).to_owned(), Entry { value, line: line + 2 })
-        };
+        let entry = |(line, (key, value)): (usize, &(&str, &str))| ((*key).to_owned(), Entry::literal(value, line + 2));
         Settings::new(Component {
             path: path.to_owned(),
             line: 1,
@@ -99,7 +96,7 @@ impl Settings {
     pub(crate) fn fingerprint(&self) -> String {
         let mut text = String::new();
         for (key, entry) in &self.entries {
-            let _ = writeln!(text, "{key}={}", entry.value);
+            let _ = writeln!(text, "{key}={}", entry.pattern);
         }
         text
     }
@@ -110,6 +107,14 @@ impl Settings {
         let value = self.entries.get(&key).map(|entry| entry.value.clone());
         self.asked.insert(key);
         value
+    }
+
+    /// Like [`Settings::optional`], for a regular expression: its backslashes may be single or doubled.
+    pub(crate) fn pattern(&mut self, key: &str) -> Option<String> {
+        self.optional(key)?;
+        self.entries
+            .get(&format!("{}{key}", self.within))
+            .map(|entry| entry.pattern.clone())
     }
 
     /// `None` if the key is missing or its value is empty.
@@ -222,6 +227,16 @@ impl Settings {
 
     pub(crate) fn refuse(&mut self, key: &str, reason: impl Display) {
         self.note(key, Severity::Error, &reason, Vec::new());
+    }
+
+    /// For a path, which would be taken with the comment behind it, and name no file.
+    pub(crate) fn refuse_comment(&mut self, key: &str) {
+        if self
+            .optional(key)
+            .is_some_and(|value| value.contains(" #") || value.contains("\t#"))
+        {
+            self.refuse(key, "a comment needs a line of its own");
+        }
     }
 
     /// Notes what is wrong with a key, and the keys and values to write instead. `is_of_part`: they belong to the part that is being read.

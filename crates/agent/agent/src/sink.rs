@@ -1,8 +1,11 @@
 //! The sink interface.
 
+use std::sync::Arc;
+
 use futures_util::future::BoxFuture;
 
 use crate::batching::Batching;
+use crate::counters::SinkCounters;
 use crate::event::Taken;
 use crate::failure::Failure;
 use crate::limits;
@@ -40,6 +43,9 @@ pub(crate) trait Sink: Send {
 
     /// Tells the sink that its postponed events will be deferred, and so block nothing.
     fn expect_deferral(&mut self) {}
+
+    /// For what only the sink can count.
+    fn count_in(&mut self, _counters: Arc<SinkCounters>) {}
 
     /// No batch comes any more.
     fn close(&mut self) -> BoxFuture<'_, ()> {

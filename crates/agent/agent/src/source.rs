@@ -12,6 +12,7 @@ use crate::event::Event;
 use crate::failure::Failure;
 use crate::interceptors::Chain;
 use crate::loss::Loss;
+use crate::marks::Marked;
 use crate::selector::{Selector, Share};
 use crate::settings::Settings;
 use crate::space::{Reserved, Used};
@@ -92,6 +93,7 @@ impl Collector {
             origin: "selector".to_owned(),
             reason: "their header is not mapped to a channel, and selector.default is not set".to_owned(),
         });
+        let marked = Marked::among(&events);
         let mut shares = path.selector.share_out(events);
         // Bodies are often parts of what was read at once: a few of them would keep all of it in memory.
         for share in shares.iter_mut().filter(|share| share.events.len() < count) {
@@ -108,6 +110,7 @@ impl Collector {
         if let Some(loss) = unmapped {
             path.counters.losses.record(loss);
         }
+        marked.count(&path.source, &path.counters);
         path.put_optional(optional).await;
         path.counters.accepted.add(count);
         path.counters.batches_accepted.add(1);
@@ -220,6 +223,22 @@ mod test_channel {
         let event = collected.next().await;
         assert_eq!(event.body, few);
         assert!(!range.contains(&event.body.as_ptr()));
+    }
+
+    #[tokio::test]
+    async fn marked_events_are_counted_once_the_channel_has_them() {
+        let (collector, _collected) = collecting(2);
+        let marked = |mark: &str| Event {
+            headers: [(mark.to_owned(), String::new())].into(),
+            body: Bytes::new(),
+        };
+        collector
+            .put(vec![marked("timestampError"), marked("encodingError")])
+            .await
+            .unwrap();
+        assert!(collector.put(vec![marked("timestampError")]).await.is_err());
+        let counters = collector.counters();
+        assert_eq!((counters.time_errors.get(), counters.encoding_errors.get()), (1, 1));
     }
 
     #[tokio::test]

@@ -3,7 +3,10 @@
 use dohle_regex::LimitExceeded;
 
 use super::Interceptor;
+use super::event_time::{EventTime, TIMESTAMP};
+use super::time_format::TimeFormat;
 use super::time_pattern::TimePattern;
+use crate::counters::Count;
 use crate::event::Event;
 use crate::pattern::Pattern;
 use crate::settings::Settings;
@@ -11,15 +14,13 @@ use crate::zone::Zone;
 
 struct Extractor {
     pattern: Pattern,
-    zone: Zone,
     /// For the first group, the second, and so on.
     headers: Vec<Header>,
 }
 
-struct Header {
-    name: String,
-    /// What is found is a time in this form, and the header has its milliseconds since 1970.
-    time: Option<TimePattern>,
+enum Header {
+    Text { name: String },
+    Time(Box<EventTime>),
 }
 
 const DEFAULT: &str = "default";
@@ -42,17 +43,30 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
         settings.refuse("serializers", "it must name one serializer for each group of the pattern");
     }
     let mut headers = Vec::new();
+    settings.optional("timeZone");
     for name in names {
-        let header = settings.within(&format!("serializers.{name}."), |settings| {
+        let (name, time) = settings.within(&format!("serializers.{name}."), |settings| {
             let allowed = "default, or millis for times; others are Java classes, which cannot run here";
             let time = match settings.parsed("type", DEFAULT, allowed, kind_of) {
                 MILLIS => TimePattern::read(settings, "pattern"),
                 _ => None,
             };
             let name = settings.text("name");
-            Header { name, time }
+            if name == TIMESTAMP && time.as_ref().is_some_and(|time| !time.has_date()) {
+                settings.refuse("pattern", "it has no date, so all events would be from 1970");
+            }
+            (name, time)
         });
-        headers.push(header);
+        headers.push(match time {
+            Some(time) => Header::Time(Box::new(EventTime {
+                origin: format!("source {}: the time that regex_extractor reads", settings.name()),
+                format: TimeFormat::Pattern(time),
+                zone: Zone::read_or_local(settings, "timeZone"),
+                header: name,
+                failures: Count::default(),
+            })),
+            None => Header::Text { name },
+        });
     }
     let pattern = pattern?;
     if headers.len() > pattern.regex.group_count() {
@@ -62,29 +76,21 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
             format!("the pattern has only {groups} groups, so the last headers stay empty"),
         );
     }
-    Some(Box::new(Extractor {
-        pattern,
-        zone: Zone::read(settings, "timeZone", Zone::local()),
-        headers,
-    }))
+    Some(Box::new(Extractor { pattern, headers }))
 }
 
 impl Interceptor for Extractor {
     fn intercept(&self, event: &mut Event) -> Result<bool, LimitExceeded> {
-        let body = String::from_utf8_lossy(&event.body);
+        let bytes = event.body.clone();
+        let body = String::from_utf8_lossy(&bytes);
         let found = self.pattern.regex.captures(&body);
         let found = found.inspect_err(|_| self.pattern.log_failure("regex_extractor passes the event on without its headers"));
-        if let Ok(Some(found)) = found {
-            for (index, header) in self.headers.iter().enumerate() {
-                let Some(text) = found.get(index + 1) else { continue };
-                // A time in another form is none.
-                let value = match &header.time {
-                    Some(pattern) => pattern.millis(text, &self.zone).map(|millis| millis.to_string()),
-                    None => Some(text.to_owned()),
-                };
-                if let Some(value) = value {
-                    event.headers.insert(header.name.clone(), value);
-                }
+        let found = found.ok().flatten();
+        for (index, header) in self.headers.iter().enumerate() {
+            match (header, found.as_ref().and_then(|found| found.get(index + 1))) {
+                (Header::Time(time), text) => time.set(event, text),
+                (Header::Text { name }, Some(text)) => drop(event.headers.insert(name.clone(), text.to_owned())),
+                (Header::Text { .. }, None) => {}
             }
         }
         Ok(true)

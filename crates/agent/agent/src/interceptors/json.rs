@@ -1,48 +1,29 @@
 //! `json`: copies fields of a JSON body into headers, takes the event's time from one, and drops bodies that are not JSON.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::borrow::Cow;
 
 use bytes::Bytes;
 use dohle_regex::LimitExceeded;
 use serde_json::value::RawValue;
 
 use super::Interceptor;
+use super::event_time::{EventTime, TIMESTAMP};
 use super::json_path::{self, JsonPath};
 use super::time_format::TimeFormat;
+use crate::counters::Count;
 use crate::event::Event;
+use crate::placeholders::{with_placeholders, without_placeholders};
 use crate::settings::Settings;
 use crate::zone::Zone;
-
-/// How much of a value that is not a time is logged.
-const LOGGED_CHARS_MAX: usize = 60;
 
 struct Json {
     source: String,
     drops_invalid: bool,
     keeps_existing: bool,
     headers: Vec<(String, JsonPath)>,
-    time: Option<Time>,
+    time: Option<(JsonPath, EventTime)>,
     body: Option<JsonPath>,
-    invalid: Occurrences,
-    without_time: Occurrences,
-}
-
-struct Time {
-    field: JsonPath,
-    format: TimeFormat,
-    zone: Zone,
-    header: String,
-}
-
-/// Keeps a warning that may apply to every event from flooding the log.
-#[derive(Default)]
-struct Occurrences(AtomicU64);
-
-impl Occurrences {
-    /// Counts one, and returns the count if it is the 1st, 2nd, 4th, 8th and so on.
-    fn next_to_log(&self) -> Option<u64> {
-        Some(self.0.fetch_add(1, Ordering::Relaxed) + 1).filter(|count| count.is_power_of_two())
-    }
+    invalid: Count,
 }
 
 pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
@@ -55,8 +36,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Interceptor>> {
         keeps_existing: settings.flag("preserveExisting", false),
         time: settings.within("timestamp.", read_time),
         body: read_path(settings, "body"),
-        invalid: Occurrences::default(),
-        without_time: Occurrences::default(),
+        invalid: Count::default(),
     };
     let is_idle = !json.drops_invalid && json.headers.is_empty() && json.time.is_none() && json.body.is_none();
     if is_idle && !settings.has_errors() {
@@ -72,33 +52,37 @@ fn read_path(settings: &mut Settings, key: &str) -> Option<JsonPath> {
     settings.parsed(key, None, JsonPath::ALLOWED, |text| JsonPath::parse(text).map(Some))
 }
 
-fn read_time(settings: &mut Settings) -> Option<Time> {
+fn read_time(settings: &mut Settings) -> Option<(JsonPath, EventTime)> {
     let has_options = ["format", "timeZone", "headerName"]
         .iter()
         .any(|key| settings.optional(key).is_some());
     if has_options && settings.optional("field").is_none() {
         settings.refuse("field", "it is missing");
     }
-    let (format, zone) = (
-        TimeFormat::read(settings, "format"),
-        Zone::read(settings, "timeZone", Zone::local()),
-    );
-    Some(Time {
-        field: read_path(settings, "field")?,
+    let format = TimeFormat::read(settings, "format");
+    let field = read_path(settings, "field")?;
+    let time = EventTime {
+        origin: format!("source {}: the field {field}", settings.name()),
         format,
-        zone,
-        header: settings.text_or("headerName", "timestamp"),
-    })
+        zone: Zone::read_or_local(settings, "timeZone"),
+        header: settings.text_or("headerName", TIMESTAMP),
+        failures: Count::default(),
+    };
+    Some((field, time))
 }
 
 impl Interceptor for Json {
     fn intercept(&self, event: &mut Event) -> Result<bool, LimitExceeded> {
         // Like Java, tolerate a stray byte inside a string. The body keeps it.
-        let text = String::from_utf8_lossy(&event.body);
+        let body = event.body.clone();
+        let text = String::from_utf8_lossy(&body);
         let Some(document) = json_path::document(&text) else {
-            if let Some(count) = self.invalid.next_to_log() {
+            if let Some(count) = self.invalid.add_and_log(1) {
                 let outcome = if self.drops_invalid { "dropped" } else { "passed on unchanged" };
                 tracing::warn!("source {}: an event is not JSON and is {outcome} ({count} so far)", self.source);
+            }
+            if !self.drops_invalid {
+                self.set_time(event, None);
             }
             return Ok(!self.drops_invalid);
         };
@@ -109,36 +93,30 @@ impl Interceptor for Json {
                 event.headers.insert(name.clone(), value.into_owned());
             }
         }
-        if let Some(time) = &self.time
-            && !(self.keeps_existing && event.headers.contains_key(&time.header))
-            && let Some(millis) = self.millis(time, document)
-        {
-            event.headers.insert(time.header.clone(), millis.to_string());
-        }
-        if let Some(body) = self.body.as_ref().and_then(|path| path.text(document)) {
-            event.body = Bytes::from(body.into_owned());
+        self.set_time(event, Some(document));
+        if let Some(path) = &self.body {
+            let field = match text {
+                Cow::Borrowed(_) => path.text(document).map(|field| Bytes::from(field.into_owned())),
+                Cow::Owned(_) => exact_field(&body, path),
+            };
+            event.body = field.unwrap_or_else(|| body.clone());
         }
         Ok(true)
     }
 }
 
 impl Json {
-    fn millis(&self, time: &Time, document: &RawValue) -> Option<i64> {
-        let text = time.field.text(document);
-        let millis = text.as_ref().and_then(|text| time.format.millis(text, &time.zone));
-        if millis.is_none()
-            && let Some(count) = self.without_time.next_to_log()
+    fn set_time(&self, event: &mut Event, document: Option<&RawValue>) {
+        if let Some((field, time)) = &self.time
+            && !(self.keeps_existing && event.headers.contains_key(&time.header))
         {
-            let problem = text.map_or("is missing".to_owned(), |text| {
-                let shown: String = text.chars().take(LOGGED_CHARS_MAX).collect();
-                format!("is {shown:?}, which does not match timestamp.format")
-            });
-            let Time { field, header, .. } = time;
-            tracing::warn!(
-                "source {}: the field {field} {problem}; the header {header} is left as it is ({count} so far)",
-                self.source
-            );
+            time.set(event, document.and_then(|document| field.text(document)).as_deref());
         }
-        millis
     }
+}
+
+/// The field with the bytes that it has in `body`, even if they are not UTF-8.
+fn exact_field(body: &[u8], path: &JsonPath) -> Option<Bytes> {
+    let (text, invalid) = with_placeholders(body);
+    Some(without_placeholders(path.text(json_path::document(&text)?)?.into_owned(), &invalid))
 }

@@ -120,7 +120,8 @@ fn a_time_in_the_body_becomes_the_time_of_the_event() {
     ];
     let headers = |body| intercepted(body, &pairs).unwrap().0;
     assert_eq!(headers(b"2012-10-18 18:47 +0000 started"), "timestamp=1350586020000");
-    assert_eq!(headers(b"no time at all"), "");
+    assert_eq!(headers(b"no time at all"), "timestampError=unreadable");
+    assert_eq!(headers(b"nothing"), "timestampError=missing");
 }
 
 #[test]
@@ -178,9 +179,27 @@ fn json_fields_become_headers_and_the_time() {
     let change = b"{\"table\":\"orders\",\"ts\":1700000000,\"data\":{\"note\":\"\xff\",\"user\":{\"id\":7}}}";
     let expected = ("tableName=orders timestamp=1700000000000 user=7".to_owned(), change.to_vec());
     assert_eq!(with_keys(keys, |pairs| intercepted(change, pairs)), Some(expected));
-    assert_eq!(headers_after(keys, br#"{"ts":"soon","table":"t"}"#).unwrap(), "tableName=t");
+    assert_eq!(
+        headers_after(keys, br#"{"ts":"soon","table":"t"}"#).unwrap(),
+        "tableName=t timestampError=unreadable"
+    );
     let keys = "type=json, timestamp.field=@at, timestamp.format=dd.MM.yyyy HH:mm, timestamp.timeZone=+01:00, timestamp.headerName=at";
     assert_eq!(headers_after(keys, br#"{"@at":"01.01.1970 01:01"}"#).unwrap(), "at=60000");
+}
+
+#[test]
+fn either_of_two_interceptors_may_find_the_time() {
+    let pairs = [
+        ("interceptors", "i1 i2"),
+        ("interceptors.i1.type", "json"),
+        ("interceptors.i1.timestamp.field", "a"),
+        ("interceptors.i2.type", "json"),
+        ("interceptors.i2.timestamp.field", "b"),
+    ];
+    for body in [br#"{"a":1700000000}"#, br#"{"b":1700000000}"#] {
+        assert_eq!(intercepted(body, &pairs).unwrap().0, "timestamp=1700000000000");
+    }
+    assert_eq!(intercepted(b"text", &pairs).unwrap().0, "timestampError=missing");
 }
 
 #[test]
@@ -194,6 +213,7 @@ fn invalid_json_is_dropped_only_on_request() {
 fn a_json_field_becomes_the_body_if_it_exists() {
     let body = |body| with_keys("type=json, body=message", |pairs| intercepted(body, pairs)).unwrap().1;
     assert_eq!(body(br#"{"message":"a\tb"}"#), b"a\tb");
+    assert_eq!(body(b"{\"message\":\"\xb0\xe1\"}"), b"\xb0\xe1");
     assert_eq!(body(br#"{"other":1}"#), br#"{"other":1}"#);
 }
 
@@ -224,6 +244,7 @@ fn a_replacement_keeps_the_charset_of_the_body() {
     let keys = "type=search_replace, charset=GBK, searchPattern=日, replaceString=志";
     let (_, body) = with_keys(keys, |pairs| intercepted(b"a\xc8\xd5", pairs)).unwrap();
     assert_eq!(body, b"a\xd6\xbe");
+    assert_eq!(headers_after(keys, b"\xff \xc8\xd5").unwrap(), "encodingError=replaced");
 }
 
 #[test]

@@ -23,7 +23,10 @@ const SECONDS_DIGITS: usize = 10;
 impl TimeFormat {
     pub(super) fn read(settings: &mut Settings, key: &str) -> TimeFormat {
         let allowed = format!("auto, seconds, millis, micros, nanos, iso8601, or {}", time_pattern::ALLOWED);
-        settings.parsed(key, TimeFormat::Auto, allowed, TimeFormat::parse)
+        match settings.parsed(key, TimeFormat::Auto, allowed, TimeFormat::parse) {
+            TimeFormat::Pattern(pattern) => TimeFormat::Pattern(pattern.in_locale(settings, key)),
+            format => format,
+        }
     }
 
     fn parse(text: &str) -> Option<TimeFormat> {

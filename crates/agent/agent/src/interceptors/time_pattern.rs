@@ -1,11 +1,11 @@
 //! Times in the form of a pattern of Java's, such as `yyyy-MM-dd HH:mm:ss`.
 
+use dohle_service::clock::now_ms;
 use jiff::civil::{Date, DateTime, Time};
 
+use super::time_names::TimeNames;
 use crate::settings::Settings;
-use crate::zone::{Zone, offset_seconds};
-
-const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+use crate::zone::{Zone, in_latest_year, offset_seconds};
 
 /// The abbreviations that Flume reads for `z`. It takes each for a place, whatever the season.
 const ZONE_NAMES: [(&[&str], &str); 5] = [
@@ -21,7 +21,10 @@ pub(super) const ALLOWED: &str =
     "a time such as yyyy-MM-dd HH:mm:ss, with the letters y, Y, M, d, D, E, H, h, k, K, a, m, s, S, X, z and Z";
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct TimePattern(Vec<Part>);
+pub(super) struct TimePattern {
+    parts: Vec<Part>,
+    names: TimeNames,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 enum Part {
@@ -66,11 +69,30 @@ impl TimePattern {
         if pattern.is_none() {
             settings.refuse(key, format!("it must be {ALLOWED}"));
         }
-        pattern
+        pattern.map(|pattern| pattern.in_locale(settings, key))
+    }
+
+    /// Makes it read the names of the agent's locale, too.
+    pub(super) fn in_locale(mut self, settings: &mut Settings, key: &str) -> TimePattern {
+        if self
+            .parts
+            .iter()
+            .any(|part| matches!(part, Part::MonthName | Part::Name | Part::HalfDay))
+        {
+            match TimeNames::local(settings.outside()) {
+                Ok(names) => self.names = names,
+                Err(option) => settings.refuse(key, format!("it has names, and {option} is not a known language")),
+            }
+        }
+        self
+    }
+
+    pub(super) fn has_date(&self) -> bool {
+        self.parts.iter().any(|part| matches!(part, Part::Number('y' | 'd' | 'D', _)))
     }
 
     pub(super) fn has_year(&self) -> bool {
-        self.0.iter().any(|part| matches!(part, Part::Number('y', _)))
+        self.parts.iter().any(|part| matches!(part, Part::Number('y', _)))
     }
 
     pub(super) fn parse(text: &str) -> Option<TimePattern> {
@@ -105,29 +127,23 @@ impl TimePattern {
                 _ => return None,
             });
         }
-        Some(TimePattern(parts))
+        Some(TimePattern {
+            parts,
+            names: TimeNames::default(),
+        })
     }
 
     /// Since 1970; `None` if the text has another form. Without an offset in the text it is a time of `zone`.
     pub(super) fn millis(&self, text: &str, zone: &Zone) -> Option<i64> {
         let mut fields = Fields::default();
-        let mut rest = text;
-        for (at, part) in self.0.iter().enumerate() {
+        let (mut rest, mut abbreviation) = (text, None);
+        for (at, part) in self.parts.iter().enumerate() {
             match part {
                 Part::Text(letter) => rest = rest.strip_prefix(|found: char| found.eq_ignore_ascii_case(letter))?,
-                Part::MonthName => {
-                    let name = take_word(&mut rest).to_ascii_lowercase();
-                    fields.month = Some(1 + MONTHS.iter().position(|month| name.starts_with(month))? as i32);
-                }
-                Part::Name => drop(take_word(&mut rest)),
-                Part::HalfDay => {
-                    let name = take(&mut rest, |letter| letter.is_ascii_alphabetic(), 2);
-                    fields.is_afternoon = ["am", "pm"].iter().position(|half| half.eq_ignore_ascii_case(name))? == 1;
-                }
-                Part::ZoneName => {
-                    let name = take_word(&mut rest);
-                    fields.zone = Some(Zone::named(ZONE_NAMES.iter().find(|(names, _)| names.contains(&name))?.1)?);
-                }
+                Part::MonthName => fields.month = Some(self.names.month(&mut rest)?),
+                Part::Name => self.names.skip_day(&mut rest),
+                Part::HalfDay => fields.is_afternoon = self.names.is_afternoon(&mut rest)?,
+                Part::ZoneName => abbreviation = Some(take(&mut rest, |letter| letter.is_ascii_alphabetic(), usize::MAX)),
                 Part::ZoneId if rest.starts_with(char::is_alphabetic) => {
                     let name = take(
                         &mut rest,
@@ -142,15 +158,40 @@ impl TimePattern {
                 }
                 Part::Number(letter, width) => {
                     // Only what follows tells where digits without a sign between them end.
-                    let is_fixed = matches!(self.0.get(at + 1), Some(Part::Number(..)));
+                    let is_fixed = matches!(self.parts.get(at + 1), Some(Part::Number(..)));
                     let digits_max = if is_fixed { 9.min(*width) } else { 9 };
                     fields.set(*letter, *width, take(&mut rest, |letter| letter.is_ascii_digit(), digits_max))?;
                 }
             }
+            // Many languages end their abbreviations with a period.
+            if matches!(part, Part::MonthName | Part::Name | Part::HalfDay)
+                && (rest.starts_with("..") || self.parts.get(at + 1) != Some(&Part::Text('.')))
+            {
+                rest = rest.strip_prefix('.').unwrap_or(rest);
+            }
         }
-        let shown = fields.shown().filter(|_| rest.is_empty())?;
-        fields.zone.as_ref().unwrap_or(zone).epoch_ms(shown)
+        let in_year = |year| match abbreviation {
+            Some(name) => in_abbreviated_zone(fields.shown(year)?, name, zone),
+            None => fields.zone.as_ref().unwrap_or(zone).epoch_ms(fields.shown(year)?),
+        };
+        match fields.year {
+            _ if !rest.is_empty() => None,
+            Some(year) => in_year(i16::try_from(year).ok()?),
+            None if fields.month.or(fields.day_of_year).is_some() => in_latest_year(now_ms(), in_year),
+            None if fields.day.is_some() => None,
+            None => in_year(1970),
+        }
     }
+}
+
+/// The configured zone comes first, because `CST` and `IST` mean several things.
+fn in_abbreviated_zone(shown: DateTime, name: &str, configured: &Zone) -> Option<i64> {
+    configured
+        .epoch_ms_as(shown, name)
+        .or_else(|| match ZONE_NAMES.iter().find(|(names, _)| names.contains(&name)) {
+            Some((_, place)) => Zone::named(place)?.epoch_ms(shown),
+            None => Zone::abbreviated(name)?.epoch_ms(shown),
+        })
 }
 
 impl Fields {
@@ -172,11 +213,8 @@ impl Fields {
         Some(())
     }
 
-    fn shown(&self) -> Option<DateTime> {
+    fn shown(&self, year: i16) -> Option<DateTime> {
         let small = |number: i32| i8::try_from(number).ok();
-        // As in Flume, a date without a year is in 2000, which has a February 29.
-        let has_date = self.month.or(self.day).or(self.day_of_year).is_some();
-        let year = i16::try_from(self.year.unwrap_or(if has_date { 2000 } else { 1970 })).ok()?;
         let mut date = Date::new(year, small(self.month.unwrap_or(1))?, small(self.day.unwrap_or(1))?).ok()?;
         if let Some(day) = self.day_of_year {
             date = date.with().day_of_year(i16::try_from(day).ok()?).build().ok()?;
@@ -187,10 +225,6 @@ impl Fields {
         let time = Time::new(small(hour)?, small(self.minute)?, small(self.second)?, self.nanos).ok()?;
         Some(date.to_datetime(time))
     }
-}
-
-fn take_word<'a>(rest: &mut &'a str) -> &'a str {
-    take(rest, |letter| letter.is_ascii_alphabetic(), usize::MAX)
 }
 
 /// Takes characters from the front, as many as are wanted.
@@ -222,6 +256,48 @@ mod tests {
             millis("EEE, d MMM yy 'at' H:m", "Thu, 18 October 12 at 18:47"),
             Some(1_350_586_020_000)
         );
+    }
+
+    #[test]
+    fn names_are_read_in_the_locale_and_in_english() {
+        for (language, pattern, text) in [
+            ("ko", "yyyy MMM d (E) a h:mm", "2026 11월 5 (목) 오후 3:30"),
+            ("ko", "EEE MMM d yyyy h:mm a", "Thu Nov 5 2026 3:30 PM"),
+            ("zh", "yyyy年MMMMd日EEEEah:mm", "2026年十一月5日星期四下午3:30"),
+            ("fr", "EEE d MMM yyyy HH:mm", "jeu. 5 nov. 2026 15:30"),
+            ("de", "EEE, d. MMM. yyyy HH:mm", "Do., 5. Nov. 2026 15:30"),
+            ("fi", "d. MMMM yyyy HH:mm", "5. marraskuuta 2026 15:30"),
+            ("ru", "d MMMM yyyy HH:mm", "5 Ноября 2026 15:30"),
+        ] {
+            let names = TimeNames::of(language, "").unwrap();
+            let pattern = TimePattern {
+                names,
+                ..TimePattern::parse(pattern).unwrap()
+            };
+            assert_eq!(pattern.millis(text, &Zone::UTC), millis("yyyyMMddHHmm", "202611051530"), "{text}");
+        }
+        assert_eq!(TimeNames::of("xx", "KR"), None);
+    }
+
+    #[test]
+    fn an_abbreviated_zone_is_the_configured_one_or_has_one_meaning() {
+        let pattern = TimePattern::parse("yyyy-MM-dd HH:mm z").unwrap();
+        for (name, configured, utc) in [
+            ("KST", "UTC", Some("2026-10-24 17:30")),
+            ("CST", "Asia/Shanghai", Some("2026-10-24 18:30")),
+            ("CEST", "Europe/Berlin", Some("2026-10-25 00:30")),
+            ("CET", "Europe/Berlin", Some("2026-10-25 01:30")),
+            ("IST", "UTC", None),
+        ] {
+            let read = pattern.millis(&format!("2026-10-25 02:30 {name}"), &Zone::named(configured).unwrap());
+            assert_eq!(read, utc.and_then(|utc| millis("yyyy-MM-dd HH:mm", utc)), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_date_without_a_year_is_recent() {
+        let days_ago = (now_ms() - millis("MMM d", "Mar 5").unwrap()) / 86_400_000;
+        assert!((-31..=366).contains(&days_ago), "{days_ago}");
     }
 
     #[test]

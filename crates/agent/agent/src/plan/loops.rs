@@ -109,7 +109,7 @@ fn through_template(source: &mut Settings, sink: &mut Settings) -> Option<Proble
     }
     let copy_of = |topic: &str| template.replace(&escape, topic);
     // A regex names no topics, so names that begin as it does stand in for them.
-    let copies_grow = source.optional("kafka.topics.regex").is_some_and(|regex| {
+    let copies_grow = source.pattern("kafka.topics.regex").is_some_and(|regex| {
         let literal = regex.trim_start_matches('^').replace("\\.", ".");
         let start = literal
             .split(['*', '+', '?', '[', '(', '{', '|', '\\', '$'])
@@ -131,7 +131,7 @@ fn through_topic(source: &mut Settings, writer: &mut Settings, kind: &str) -> Op
 }
 
 fn is_read(source: &mut Settings, topic: &str) -> bool {
-    match source.optional("kafka.topics.regex") {
+    match source.pattern("kafka.topics.regex") {
         Some(regex) => !topic.contains('%') && Pattern::name(&regex).is_ok_and(|pattern| pattern.regex.is_match(topic) == Ok(true)),
         None => ["kafka.topics", "topic"]
             .iter()
@@ -155,7 +155,7 @@ fn header_changers(source: &mut Settings, header: &str) -> Vec<String> {
             if is_of_type(interceptor, &["static", "StaticInterceptor$Builder"]) {
                 return interceptor.text_or("key", "key") == header && !interceptor.flag("preserveExisting", true);
             }
-            let matching = interceptor.optional("matching").and_then(|regex| Pattern::name(&regex).ok());
+            let matching = interceptor.pattern("matching").and_then(|regex| Pattern::name(&regex).ok());
             let names_header = |(key, value): &(String, String)| {
                 key.strip_prefix("headers.") == Some(header) || value.split([' ', ',']).any(|word| word == header)
             };

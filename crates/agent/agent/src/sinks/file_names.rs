@@ -74,7 +74,7 @@ impl FileNames {
         };
         let (folder, prefix) = (template("path", folder), template("filePrefix", &prefix));
         Some(FileNames {
-            zone: Zone::read(settings, "timeZone", Zone::local()),
+            zone: Zone::read_or_local(settings, "timeZone"),
             uses_own_time: settings.flag("useLocalTimeStamp", false),
             rounding: Rounding::read(settings),
             home: home.to_owned(),

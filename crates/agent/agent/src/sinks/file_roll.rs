@@ -66,7 +66,7 @@ fn read(settings: &mut Settings) -> FileRoll {
         roll_interval: (!seconds.is_zero()).then_some(seconds),
         serializer: settings.within("sink.", Serializer::read),
         batch_size: settings.number("sink.batchSize", 1000, 1..=100_000),
-        zone: uses_roll_time.then(Zone::local),
+        zone: uses_roll_time.then(|| Zone::local(settings)),
         series: now_ms().to_string(),
         number: 0,
         current: None,

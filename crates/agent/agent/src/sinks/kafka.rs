@@ -87,7 +87,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
             timestamp_header: settings.optional("timestampHeader"),
             headers: settings.group("header."),
             in_flumes_format: settings.flag("useFlumeEventFormat", false),
-            zone: Zone::local(),
+            zone: Zone::local(settings),
         },
         batch_size: settings.number("flumeBatchSize", 1000, 1..=100_000),
         arrived: Arrived::default(),

@@ -15,6 +15,7 @@ mod layout;
 mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use dohle_service::clock::now_ms;
@@ -22,6 +23,7 @@ use dohle_text::date_format::format_ms;
 use futures_util::future::BoxFuture;
 
 use super::arrived::Arrived;
+use crate::counters::SinkCounters;
 use crate::event::{EventId, Taken};
 use crate::failure::Failure;
 use crate::limits::{BULK_BACKOFF, BULK_BYTES, BULK_LARGE_BYTES, BULK_ROUNDS_MAX};
@@ -47,6 +49,7 @@ struct OpenSearch {
     arrivals: Arrivals,
     /// Of batches that have failed, the events that are stored without their ids. The cluster would not recognise them in a retry.
     stored: Arrived,
+    counters: Arc<SinkCounters>,
 }
 
 /// The first event of the last two batches, and when it came: events without a time get the same one in each attempt, and so the same index.
@@ -90,6 +93,8 @@ struct Attempt<'a> {
     guessed: BTreeSet<usize>,
     /// The events that test whether their index still rejects ids.
     id_trials: BTreeSet<usize>,
+    /// The events whose documents have a substitute for their text or time.
+    altered: BTreeSet<usize>,
     /// To be sent again at once, as different documents.
     rewritten: Vec<usize>,
     /// To be sent again after a pause, and the latest reason.
@@ -120,6 +125,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
         batch_size: settings.number("batchSize", 1000, 1..=100_000),
         arrivals: Arrivals::default(),
         stored: Arrived::default(),
+        counters: Arc::default(),
     }))
 }
 
@@ -215,7 +221,8 @@ impl Documents {
             let default_ms = attempt.arrival_ms + if has_id { 0 } else { index as i64 % 1000 };
             let timestamp = self.timestamp_field(&index_name).map(|field| (field, default_ms));
             match document::write(self.form, attempt.layout(index), timestamp, &taken.event, &mut body) {
-                Ok(()) => {
+                Ok(is_altered) => {
+                    attempt.altered.extend(is_altered.then_some(index));
                     body.push(b'\n');
                     written.push(index);
                 }
@@ -331,6 +338,10 @@ impl Sink for OpenSearch {
     fn expect_deferral(&mut self) {
         self.documents.defers = true;
     }
+
+    fn count_in(&mut self, counters: Arc<SinkCounters>) {
+        self.counters = counters;
+    }
 }
 
 impl OpenSearch {
@@ -362,6 +373,21 @@ impl OpenSearch {
         }
     }
 
+    fn count_altered(&self, attempt: &Attempt<'_>, part: &[usize], unwritten: &[(usize, ItemError, String)]) {
+        let is_written = |position: usize| unwritten.binary_search_by_key(&position, |(position, ..)| *position).is_err();
+        let is_altered = |(position, slot): &(usize, &usize)| attempt.altered.contains(slot) && is_written(*position);
+        if let Some(count) = self
+            .counters
+            .altered
+            .add_and_log(part.iter().enumerate().filter(is_altered).count())
+        {
+            tracing::warn!(
+                "a document has a substitute for its text or time ({count} so far): a body that is not UTF-8 is kept in a field *_base64, and \
+                 needs inputCharset on its source; the field timestampError marks a time that could not be read"
+            );
+        }
+    }
+
     /// Sends the events once, and notes in `attempt` what has become of those that were not written.
     async fn send(&mut self, attempt: &mut Attempt<'_>, events: Vec<usize>) -> Result<(), Failure> {
         // The last part is sent first; order does not matter to an index.
@@ -375,6 +401,7 @@ impl OpenSearch {
             match (self.cluster.write(body, part.len()).await?, &part[..]) {
                 (Outcome::Processed(unwritten), _) => {
                     self.note_written(attempt, &part, &unwritten);
+                    self.count_altered(attempt, &part, &unwritten);
                     for (index, item_error, reason) in unwritten {
                         attempt.settle(&mut self.documents, part[index], &item_error, reason);
                     }
@@ -407,6 +434,7 @@ impl<'a> Attempt<'a> {
             without_id: BTreeSet::new(),
             guessed: BTreeSet::new(),
             id_trials: BTreeSet::new(),
+            altered: BTreeSet::new(),
             rewritten: Vec::new(),
             waiting: Vec::new(),
             reason: String::new(),

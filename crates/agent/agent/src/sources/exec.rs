@@ -8,7 +8,6 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::net::unix::pipe::Receiver;
@@ -49,7 +48,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Source>> {
         restart: settings.flag("restart", false).then_some(restart_delay),
         // The manual and the program of Flume do not agree on the name.
         logs_errors: settings.flag("logStdErr", false) | settings.flag("logStderr", false),
-        charset: Charset::read(settings, "charset"),
+        charset: Charset::of_source(settings, "charset"),
     }))
 }
 
@@ -105,8 +104,8 @@ impl Exec {
         });
         while let Some(count) = stop.run_until_cancelled(lines.fill(&mut printed)).await {
             let is_end = count? == 0;
-            let bodies: Vec<Bytes> = lines.take(is_end).map(|line| self.charset.read_text(line.bytes)).collect();
-            let events = || bodies.iter().cloned().map(Event::new).collect();
+            let read: Vec<Event> = lines.take(is_end).map(|line| self.charset.event(line.bytes)).collect();
+            let events = || read.clone();
             if put_or_record_loss(collector, stop, "the command", events).await.is_err() || is_end {
                 break;
             }

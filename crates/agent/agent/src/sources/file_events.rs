@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::file_lines::{FileLines, LineReader, ReadAt};
-use crate::charset::FileCharset;
+use super::file_lines::{FileLines, InvalidLines, LineReader, ReadAt};
+use crate::charset::{FileCharset, OnInvalid};
 use crate::limits::LINE_BYTES_MAX;
 use crate::pattern::Pattern;
 use crate::settings::Settings;
@@ -50,7 +50,7 @@ impl Multiline {
         let lines_max = settings.number("multilineMaxLines", 500, 1..=i32::MAX as usize);
         if !is_on {
             if has_pattern && settings.optional("multiline").is_none() {
-                settings.warn("multilinePattern", "it has no effect without multiline=true");
+                settings.refuse("multilinePattern", "set multiline=true to use it, or multiline=false");
             }
             return None;
         }
@@ -84,6 +84,11 @@ impl EventReader {
         EventReader { lines, multiline }
     }
 
+    pub(super) fn on_invalid(mut self, on_invalid: OnInvalid) -> EventReader {
+        self.lines.on_invalid = on_invalid;
+        self
+    }
+
     /// Whether a writer that has been silent for so long counts as [`Writer::Idle`].
     pub(super) fn is_idle(&self, silence: Duration) -> bool {
         let timeout = self.multiline.as_ref().and_then(|multiline| multiline.timeout);
@@ -97,10 +102,11 @@ impl EventReader {
             return self.lines.read(file, offset, finished);
         };
         let mut joiner = Joiner::default();
-        let mut end = offset;
+        let (mut end, mut invalid) = (offset, Vec::new());
         while joiner.events.is_empty() {
             let found = self.lines.read(file, end, finished)?;
             end = found.end;
+            invalid.extend(found.invalid.offsets);
             if found.lines.is_empty() {
                 if writer != Writer::Active {
                     joiner.flush();
@@ -109,9 +115,14 @@ impl EventReader {
             }
             found.lines.into_iter().for_each(|line| joiner.push(rules, line));
         }
+        let end = joiner.pending.first().map_or(end, |(start, _)| *start);
+        let event_of = |line: u64| joiner.events[joiner.events.partition_point(|(start, _)| *start <= line) - 1].0;
+        let offsets = invalid.into_iter().filter(|line| *line < end).map(event_of).collect();
+        let handling = self.lines.on_invalid;
         Ok(FileLines {
-            end: joiner.pending.first().map_or(end, |(start, _)| *start),
+            end,
             lines: joiner.events,
+            invalid: InvalidLines { offsets, handling },
         })
     }
 }
@@ -211,9 +222,18 @@ mod tests {
     }
 
     #[test]
-    fn multiline_without_a_pattern_is_refused() {
-        let mut settings = Settings::of_pairs("a1.sources.r1", &[("multiline", "true")]);
-        assert!(Multiline::read(&mut settings).is_none() && settings.has_errors());
+    fn an_invalid_line_marks_its_event() {
+        let mut reader = reader(&TRACES).on_invalid(OnInvalid::Replace);
+        let found = reader.read(&mut &b"1\n2\n \xff\n3\n4\xff\n"[..], 0, Writer::Active).unwrap();
+        assert_eq!((found.lines.len(), found.invalid.offsets), (3, vec![2]));
+    }
+
+    #[test]
+    fn multiline_and_its_pattern_need_each_other() {
+        for pair in [("multiline", "true"), ("multilinePattern", "^a")] {
+            let mut settings = Settings::of_pairs("a1.sources.r1", &[pair]);
+            assert!(Multiline::read(&mut settings).is_none() && settings.has_errors());
+        }
     }
 
     proptest! {

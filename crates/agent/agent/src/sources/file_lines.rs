@@ -1,13 +1,15 @@
 //! Lines of a file that is still being written, from an offset on.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
 use bytes::Bytes;
+use encoding_rs::{Encoding, UTF_8};
 use memchr::{memchr, memrchr};
 
-use crate::charset::{ByteOrder, FileCharset};
+use crate::charset::{self, ByteOrder, FileCharset, OnInvalid};
 use crate::limits::{FILE_READ_BYTES, LINE_BYTES_MAX};
 
 /// The start of a file, which is read repeatedly: to recognise the file, and its byte order.
@@ -40,6 +42,24 @@ pub(super) struct FileLines {
     pub(super) lines: Vec<(u64, Bytes)>,
     /// Where the next one begins.
     pub(super) end: u64,
+    pub(super) invalid: InvalidLines,
+}
+
+/// The lines that have bytes which are invalid in the file's encoding.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct InvalidLines {
+    /// In ascending order.
+    pub(super) offsets: Vec<u64>,
+    pub(super) handling: OnInvalid,
+}
+
+impl InvalidLines {
+    /// Marks the event at `offset` if it is one of them.
+    pub(super) fn mark(&self, offset: u64, headers: &mut BTreeMap<String, String>) {
+        if self.offsets.binary_search(&offset).is_ok() {
+            self.handling.mark(headers);
+        }
+    }
 }
 
 /// Reads files, one after the other, into the same memory.
@@ -47,6 +67,7 @@ pub(super) struct LineReader {
     buffer: Vec<u8>,
     line_bytes_max: usize,
     charset: FileCharset,
+    pub(super) on_invalid: OnInvalid,
 }
 
 impl LineReader {
@@ -56,29 +77,50 @@ impl LineReader {
             buffer: Vec::new(),
             line_bytes_max: line_bytes_max.min(LINE_BYTES_MAX),
             charset,
+            on_invalid: OnInvalid::Keep,
         }
     }
 
     /// The next lines, a few hundred kilobytes at a time; none if there is no whole one. A last line without an end counts only if the file is
     /// `finished`.
     pub(super) fn read(&mut self, file: &mut impl ReadAt, offset: u64, finished: bool) -> io::Result<FileLines> {
-        let found = match self.charset {
-            charset if charset == FileCharset::UTF_8 => self.read_bytes(file, offset, finished)?,
-            FileCharset::Narrow(charset) => {
-                let mut found = self.read_bytes(file, offset, finished)?;
-                for (_, line) in &mut found.lines {
-                    *line = charset.read_text(std::mem::take(line));
-                }
-                found
-            }
+        let start = self.fill(file, 0, 3)?;
+        let (charset, mark_bytes) = self.charset.of_file(&self.buffer[..start]);
+        let (offset, encoding) = (offset.max(mark_bytes), charset.encoding());
+        let found = match charset {
+            FileCharset::Narrow(_) => self.read_bytes(file, offset, finished, encoding)?,
             FileCharset::Utf16(order) => self.read_utf16(file, offset, finished, order)?,
         };
         self.buffer.truncate(FILE_READ_BYTES);
         self.buffer.shrink_to(FILE_READ_BYTES);
+        if encoding == UTF_8 && self.on_invalid == OnInvalid::Keep {
+            return Ok(found);
+        }
+        self.decode(found, encoding)
+    }
+
+    fn decode(&self, mut found: FileLines, encoding: &'static Encoding) -> io::Result<FileLines> {
+        found.invalid.handling = self.on_invalid;
+        for (offset, line) in &mut found.lines {
+            let is_valid;
+            (*line, is_valid) = charset::decode(encoding, std::mem::take(line), self.on_invalid);
+            found.invalid.offsets.extend((!is_valid).then_some(*offset));
+        }
+        if let (OnInvalid::Fail, Some(&first)) = (self.on_invalid, found.invalid.offsets.first()) {
+            found.lines.retain(|(offset, _)| *offset < first);
+            (found.end, found.invalid) = (first, InvalidLines::default());
+            if found.lines.is_empty() {
+                let reason = format!(
+                    "the line at byte {first} is not valid {}; correct inputCharset, or remove decodeErrorPolicy=FAIL",
+                    encoding.name()
+                );
+                return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+            }
+        }
         Ok(found)
     }
 
-    fn read_bytes(&mut self, file: &mut impl ReadAt, offset: u64, finished: bool) -> io::Result<FileLines> {
+    fn read_bytes(&mut self, file: &mut impl ReadAt, offset: u64, finished: bool, encoding: &'static Encoding) -> io::Result<FileLines> {
         let mut wanted = FILE_READ_BYTES;
         let (length, is_cut) = loop {
             let found = self.fill(file, offset, wanted)?;
@@ -95,7 +137,7 @@ impl LineReader {
             wanted *= 2;
         };
         let chunk = Bytes::copy_from_slice(&self.buffer[..length]);
-        Ok(self.split(&chunk, offset, is_cut))
+        Ok(self.split(&chunk, offset, is_cut, encoding))
     }
 
     fn fill(&mut self, file: &mut impl ReadAt, offset: u64, wanted: usize) -> io::Result<usize> {
@@ -105,9 +147,7 @@ impl LineReader {
         file.fill_at(&mut self.buffer[..wanted], offset)
     }
 
-    fn read_utf16(&mut self, file: &mut impl ReadAt, offset: u64, finished: bool, order: Option<ByteOrder>) -> io::Result<FileLines> {
-        let found = self.fill(file, 0, START_BYTES)?;
-        let order = ByteOrder::of(&self.buffer[..found], order);
+    fn read_utf16(&mut self, file: &mut impl ReadAt, offset: u64, finished: bool, order: ByteOrder) -> io::Result<FileLines> {
         let mut wanted = FILE_READ_BYTES;
         loop {
             let found = self.fill(file, offset, wanted)?;
@@ -122,11 +162,11 @@ impl LineReader {
     /// The limit for a line counts code units here, and a surrogate pair is never cut.
     fn split_utf16(&self, bytes: &[u8], offset: u64, is_last: bool, order: ByteOrder) -> FileLines {
         let unit = |at: usize| order.unit(&bytes[at..]);
-        let has_mark = offset == 0 && bytes.len() >= 2 && unit(0) == 0xfeff;
-        let mut start = if has_mark { 2 } else { 0 };
+        // A position may be odd, from a reader that has taken the file for UTF-8.
+        let mut start = bytes.len().min((offset % 2) as usize);
         let mut lines = Vec::new();
-        let mut push = |start: usize, end: usize| lines.push((offset + start as u64, order.decode(&bytes[start..end])));
-        for at in (start..bytes.len() & !1).step_by(2) {
+        let mut push = |start: usize, end: usize| lines.push((offset + start as u64, Bytes::copy_from_slice(&bytes[start..end])));
+        for at in (start..bytes.len().saturating_sub(1)).step_by(2) {
             if unit(at) == u16::from(b'\n') {
                 let is_windows = at > start && unit(at - 2) == u16::from(b'\r');
                 push(start, if is_windows { at - 2 } else { at });
@@ -140,19 +180,20 @@ impl LineReader {
             push(start, bytes.len());
             start = bytes.len();
         }
-        let end = offset + start as u64;
-        FileLines { lines, end }
+        let (end, invalid) = (offset + start as u64, InvalidLines::default());
+        FileLines { lines, end, invalid }
     }
 
     /// Of a chunk without any line end (`is_cut`) only whole pieces are taken.
-    fn split(&self, chunk: &Bytes, offset: u64, is_cut: bool) -> FileLines {
+    fn split(&self, chunk: &Bytes, offset: u64, is_cut: bool, encoding: &'static Encoding) -> FileLines {
         let mut lines = Vec::with_capacity(chunk.len() / 64);
         let mut start = 0;
         while start < chunk.len() {
             let end = memchr(b'\n', &chunk[start..]).map_or(chunk.len(), |found| start + found);
             if end - start > self.line_bytes_max {
-                lines.push((offset + start as u64, chunk.slice(start..start + self.line_bytes_max)));
-                start += self.line_bytes_max;
+                let length = whole_characters(&chunk[start..start + self.line_bytes_max], encoding);
+                lines.push((offset + start as u64, chunk.slice(start..start + length)));
+                start += length;
                 continue;
             }
             if is_cut {
@@ -165,8 +206,19 @@ impl LineReader {
         FileLines {
             lines,
             end: offset + start.min(chunk.len()) as u64,
+            invalid: InvalidLines::default(),
         }
     }
+}
+
+/// The length of `piece` without a character that is cut off at its end.
+fn whole_characters(piece: &[u8], encoding: &'static Encoding) -> usize {
+    let is_valid = |length: &usize| {
+        encoding
+            .decode_without_bom_handling_and_without_replacement(&piece[..*length])
+            .is_some()
+    };
+    (1..=piece.len()).rev().take(4).find(is_valid).unwrap_or(piece.len())
 }
 
 #[cfg(test)]
@@ -203,6 +255,42 @@ mod tests {
         let (lines, end) = read_all(content, 100, true);
         assert_eq!((lines.len(), lines[3].as_slice(), end), (4, &b"thr"[..], 13));
         assert_eq!(read_all(b"", 100, true), (vec![], 0));
+    }
+
+    #[test]
+    fn a_byte_order_mark_names_the_encoding_and_is_no_text() {
+        let text = "\u{feff}결제\r\n승인\n";
+        for configured in ["UTF-8", "MS949", "UTF-16"] {
+            for content in [text.into(), utf16(text, true), utf16(text, false)] {
+                assert_eq!(read_as(configured, &content, 100, false).0, ["결제", "승인"].map(str::as_bytes));
+            }
+        }
+    }
+
+    #[test]
+    fn a_long_line_is_cut_between_characters() {
+        assert_eq!(read_all("결제a\n".as_bytes(), 4, false).0, ["결", "제a"].map(str::as_bytes));
+        assert_eq!(read_as("MS949", b"\xbc\xad\xbf\xef\n", 3, false).0, ["서", "울"].map(str::as_bytes));
+    }
+
+    #[test]
+    fn each_policy_for_invalid_bytes_is_applied() {
+        let read = |on_invalid, offset| {
+            let mut reader = LineReader::new(100, FileCharset::named("MS949").unwrap());
+            reader.on_invalid = on_invalid;
+            reader.read(&mut &b"a\nb\xff\nc\n"[..], offset, false)
+        };
+        for (policy, line) in [
+            (OnInvalid::Keep, &b"b\xff"[..]),
+            (OnInvalid::Replace, "b\u{fffd}".as_bytes()),
+            (OnInvalid::Ignore, b"b"),
+        ] {
+            let found = read(policy, 0).unwrap();
+            assert_eq!((&found.lines[1].1[..], found.invalid.offsets, found.end), (line, vec![2], 7));
+        }
+        let before = read(OnInvalid::Fail, 0).unwrap();
+        assert_eq!((before.lines.len(), before.end), (1, 2));
+        assert!(read(OnInvalid::Fail, 2).unwrap_err().to_string().contains("at byte 2"));
     }
 
     fn utf16(text: &str, is_big: bool) -> Vec<u8> {

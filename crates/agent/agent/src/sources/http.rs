@@ -24,6 +24,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use tokio_util::sync::CancellationToken;
 
 use super::listener::{self, Address, Arrival};
+use crate::charset::escape_invalid;
 use crate::encryption::Encryption;
 use crate::event::Event;
 use crate::failure::Failure;
@@ -184,16 +185,22 @@ async fn read(request: Request<Incoming>, handler: Handler) -> Result<Vec<Event>
             json::events(&text::to_utf_8(&body, content_type.unwrap_or_default())).map_err(|reason| (StatusCode::BAD_REQUEST, reason))
         }
         Handler::Blob { .. } => {
-            let parameters = form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes());
-            let mut headers: BTreeMap<String, String> = parameters.into_owned().collect();
+            let mut headers = parameters(head.uri.query().unwrap_or_default());
             if let Some(kind) = head.headers.get(CONTENT_TYPE) {
-                headers.insert("Content-Type".to_owned(), String::from_utf8_lossy(kind.as_bytes()).into_owned());
+                headers.insert("Content-Type".to_owned(), escape_invalid(kind.as_bytes()));
             }
             // A copy: a small one would hold on to all that was read with it.
             let body = Bytes::copy_from_slice(&body);
             Ok(vec![Event { headers, body }])
         }
     }
+}
+
+fn parameters(query: &str) -> BTreeMap<String, String> {
+    let text = |part: &str| escape_invalid(&Vec::from_iter(percent_encoding::percent_decode_str(&part.replace('+', " "))));
+    let pairs = query.split('&').filter(|pair| !pair.is_empty());
+    let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    pairs.map(|(name, value)| (text(name), text(value))).collect()
 }
 
 #[cfg(test)]

@@ -32,16 +32,22 @@ enum Senders {
 impl IpFilter {
     pub(super) fn read(settings: &mut Settings) -> IpFilter {
         let mut filter = IpFilter::default();
-        if !settings.flag("ipFilter", false) {
-            if settings.optional(RULES).is_some() {
-                settings.warn(RULES, "it has no effect without ipFilter=true");
-            }
+        let has_rules = settings.optional(RULES).is_some();
+        if !settings.flag("ipFilter", has_rules) {
             return filter;
         }
-        for text in settings.text(RULES).split_terminator(',') {
+        for text in settings
+            .pattern(RULES)
+            .unwrap_or_else(|| settings.text(RULES))
+            .split_terminator(',')
+        {
             if matches_no_address(text) {
                 let advice = "write IPv6 addresses with all eight groups in lower case, and host names after :name:";
-                settings.warn(RULES, format!("the rule {:?} never matches; {advice}", text.trim()));
+                let reason = format!("the rule {:?} never matches; {advice}", text.trim());
+                match text.trim().starts_with("deny") {
+                    true => settings.refuse(RULES, reason),
+                    false => settings.warn(RULES, reason),
+                }
             }
             match Rule::parse(text.trim()) {
                 Ok(rule) => filter.rules.push(rule),
@@ -66,7 +72,8 @@ impl IpFilter {
                 Err(_) => return false,
             }
         }
-        true
+        // An `allow` at the end makes sense only if the others are denied.
+        self.rules.last().is_none_or(|rule| !rule.allows)
     }
 }
 
@@ -80,7 +87,11 @@ impl Rule {
         if wildcard.is_empty() || wildcard.contains(['/', ' ']) {
             return Err("needs a pattern with * and ?, such as 10.1.*".to_owned());
         }
-        let regex = wildcard.replace('.', r"\.").replace('*', ".*").replace('?', ".");
+        let regex = wildcard
+            .replace(r"\.", ".")
+            .replace('.', r"\.")
+            .replace('*', ".*")
+            .replace('?', ".");
         let pattern = Pattern::name(&regex).map_err(|error| format!("has an invalid pattern: {error}"))?;
         Ok(Rule {
             allows: access == "allow",
@@ -114,7 +125,7 @@ mod tests {
     use super::*;
 
     fn read(rules: &str) -> (IpFilter, bool) {
-        let mut settings = Settings::of_pairs("a1.sources.r1", &[("ipFilter", "true"), (RULES, rules)]);
+        let mut settings = Settings::of_pairs("a1.sources.r1", &[(RULES, rules)]);
         (IpFilter::read(&mut settings), settings.has_errors())
     }
 
@@ -128,15 +139,17 @@ mod tests {
             ("allow:ip:10.?.*,deny:ip:*", "10.11.2.3", false),
             ("deny:ip:0:0:0:0:0:0:0:1", "::1", false),
             ("deny:ip:10.*", "110.0.0.1", true),
+            ("allow:ip:10.*", "110.0.0.1", false),
+            ("allow:ip:10.*", "10.0.0.1", true),
         ] {
             assert_eq!(read(rules).0.allows(sender.parse().unwrap()), is_allowed, "{rules} {sender}");
         }
     }
 
     #[test]
-    fn rules_that_never_match_get_a_warning() {
+    fn allow_rules_that_never_match_get_a_warning() {
         for (rules, warnings) in [
-            ("deny:ip:::1, deny:ip:2001:DB8:*, deny:ip:localhost", 3),
+            ("allow:ip:::1, allow:ip:2001:DB8:*, allow:ip:localhost", 3),
             (r"deny:ip:2001:db8:*, deny:ip:10.\w+.*, deny:name:web1", 0),
         ] {
             let mut settings = Settings::of_pairs("a1.sources.r1", &[("ipFilter", "true"), (RULES, rules)]);
@@ -155,6 +168,8 @@ mod tests {
             "deny:ip:",
             "deny:ip:10.0.0.0/8",
             "deny:ip:(",
+            "deny:ip:::1",
+            "deny:ip:localhost",
             ",",
         ] {
             assert!(read(rules).1, "{rules}");

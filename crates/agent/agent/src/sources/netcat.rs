@@ -16,7 +16,6 @@ use super::listener::{self, Address, Arrival};
 use super::pieces::{ByLine, Inbox, Piece};
 use super::retry::put_or_record_loss;
 use crate::charset::Charset;
-use crate::event::Event;
 use crate::failure::Failure;
 use crate::limits::LINE_BYTES_MAX;
 use crate::settings::Settings;
@@ -51,7 +50,7 @@ impl Netcat {
             address: Address::read(settings, "bind"),
             line_bytes_max: settings.number("max-line-length", LINE_BYTES_MAX, 1..=LINE_BYTES_MAX),
             acknowledges: settings.flag("ack-every-event", true),
-            charset: Charset::read(settings, "encoding"),
+            charset: Charset::of_source(settings, "encoding"),
         }
     }
 
@@ -91,11 +90,11 @@ impl Netcat {
                         new_replies.push(if is_whole { Reply::Accepted } else { Reply::TooLong });
                     }
                     if is_whole && !is_in_refused_line {
-                        bodies.push(self.charset.read_text(bytes));
+                        bodies.push(bytes);
                     }
                     is_in_refused_line = !is_whole;
                 }
-                let events = || bodies.iter().cloned().map(Event::new).collect();
+                let events = || bodies.iter().map(|body| self.charset.event(body.clone())).collect();
                 if put_or_record_loss(collector, stop, "a connection", events).await.is_err() {
                     break;
                 }

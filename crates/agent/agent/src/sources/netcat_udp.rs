@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::datagrams;
 use super::listener::Address;
 use super::pieces::{ByLine, Framing};
+use crate::charset::Charset;
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::settings::Settings;
@@ -19,6 +20,7 @@ struct NetcatUdp {
     address: Address,
     /// Gets the address of the sender.
     peer_header: Option<String>,
+    charset: Charset,
 }
 
 pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Source>> {
@@ -27,6 +29,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Source>> {
     Some(Box::new(NetcatUdp {
         address: Address::read(settings, "bind"),
         peer_header: names.into_iter().flatten().next(),
+        charset: Charset::of_source(settings, "inputCharset"),
     }))
 }
 
@@ -48,9 +51,10 @@ impl NetcatUdp {
         .cut(datagram, 0, true, &mut lines);
         // In the form in which Java prints it.
         let headers: BTreeMap<String, String> = self.peer_header.iter().map(|name| (name.clone(), format!("/{peer}"))).collect();
-        events.extend(lines.into_iter().map(|line| Event {
-            headers: headers.clone(),
-            body: datagram.slice(line.range),
+        events.extend(lines.into_iter().map(|line| {
+            let mut event = self.charset.event(datagram.slice(line.range));
+            event.headers.extend(headers.clone());
+            event
         }));
     }
 }

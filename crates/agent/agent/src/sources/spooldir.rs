@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::file_events::{EventReader, Multiline};
 use super::retry::{on_disk, put_until_taken, while_watching};
-use crate::charset::FileCharset;
+use crate::charset::{FileCharset, OnInvalid};
 use crate::failure::Failure;
 use crate::limits::{FILE_WHOLE_AFTER, LINE_BYTES_MAX, POSITION_SAVED_EVERY, POST_BYTES_MAX};
 use crate::pattern::Pattern;
@@ -41,6 +41,9 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Source>> {
 
 fn read(settings: &mut Settings) -> SpoolDir {
     let folder = PathBuf::from(settings.text("spoolDir"));
+    for key in ["spoolDir", "trackerDir", "includePattern", "ignorePattern"] {
+        settings.refuse_comment(key);
+    }
     let allowed = format!(
         "LINE or BLOB ({BLOB_DESERIALIZER}). To join lines such as stack traces, set multiline=true, multilinePattern to the start of an \
          event, multilineMatched=false and multilinePatternBelong=previous. For other formats, use BLOB with an exec interceptor"
@@ -89,8 +92,8 @@ fn read(settings: &mut Settings) -> SpoolDir {
         id_header: settings.optional("idHeader"),
         whole_after: settings.millis("idleTimeout", FILE_WHOLE_AFTER.as_millis() as u64),
     };
-    // A batch is what there is to read, and a full channel is waited for. What is not UTF-8 stays as it is, and stops nothing.
-    for key in ["batchSize", "bufferMaxLines", "maxBackoff", "decodeErrorPolicy"] {
+    // A batch is what there is to read, and a full channel is waited for.
+    for key in ["batchSize", "bufferMaxLines", "maxBackoff"] {
         settings.optional(key);
     }
     SpoolDir {
@@ -103,12 +106,13 @@ fn read(settings: &mut Settings) -> SpoolDir {
 fn reader(settings: &mut Settings, line_bytes_max: usize) -> EventReader {
     let of_deserializer = settings.within("deserializer.", Multiline::read);
     let multiline = Multiline::read(settings).or(of_deserializer);
-    EventReader::new(line_bytes_max, FileCharset::read(settings, "inputCharset"), multiline)
+    let on_invalid = OnInvalid::read(settings, "decodeErrorPolicy");
+    EventReader::new(line_bytes_max, FileCharset::read(settings), multiline).on_invalid(on_invalid)
 }
 
 /// For whole names.
 fn pattern(settings: &mut Settings, key: &str, default: &str) -> Pattern {
-    let pattern = Pattern::read(settings, key, Some(default), Pattern::name);
+    let pattern = Pattern::read(settings, key, Some(default), Pattern::file_name);
     pattern.unwrap_or_else(|| Pattern::name(default).expect("the default is an expression"))
 }
 

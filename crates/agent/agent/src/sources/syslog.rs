@@ -18,7 +18,7 @@ use super::datagrams;
 use super::listener::{self, Address, Arrival};
 use super::pieces::{Inbox, Piece};
 use super::retry::put_or_record_loss;
-use crate::charset::Charset;
+use crate::charset::{Charset, OnInvalid};
 use crate::encryption::Encryption;
 use crate::event::Event;
 use crate::failure::Failure;
@@ -70,12 +70,12 @@ impl Form {
         Form {
             names,
             retained,
-            zone: Zone::read(settings, "timeZone", Zone::local()),
+            zone: Zone::read_or_local(settings, "timeZone"),
             message_bytes_max: settings.number("eventSize", LINE_BYTES_MAX, 10..=LINE_BYTES_MAX),
             address_header: settings.optional("clientIPHeader"),
             name_header: settings.optional("clientHostnameHeader").map(|name| (name, HostNames::default())),
             port_header: settings.optional("portHeader"),
-            charset: Charset::read(settings, "charset.default"),
+            charset: Charset::of_source(settings, "charset.default"),
             charsets_by_port: BTreeMap::new(),
         }
     }
@@ -87,8 +87,11 @@ impl Form {
         };
         let address = peer.ip().to_canonical().to_string();
         let charset = self.charsets_by_port.get(&port).unwrap_or(&self.charset);
-        let text = charset.read_text(message::trimmed(&message.bytes));
+        let (text, is_valid) = charset.read_text(message::trimmed(&message.bytes));
         let mut event = message::read(&text, self.names, &self.retained, &clock, &address);
+        if !is_valid {
+            OnInvalid::Keep.mark(&mut event.headers);
+        }
         if let Some(name) = &self.address_header {
             event.headers.insert(name.clone(), address);
         }
@@ -127,9 +130,9 @@ pub(super) fn make_multiport(settings: &mut Settings) -> Option<Box<dyn Source>>
     }
     let mut form = Form::read(settings, MULTIPORT_NAMES);
     for port in &ports {
-        let charset = Charset::read(settings, &format!("charset.port.{port}"));
-        if charset != Charset::UTF_8 {
-            form.charsets_by_port.insert(*port, charset);
+        let key = format!("charset.port.{port}");
+        if settings.optional(&key).is_some() {
+            form.charsets_by_port.insert(*port, Charset::read(settings, &key));
         }
     }
     // Connections need no threads of their own, and batches are what has come.
@@ -239,7 +242,7 @@ mod tests {
             ("eventSize", "50"),
             ("portHeader", "port"),
             ("clientIPHeader", "ip"),
-            ("charset.default", "GBK"),
+            ("inputCharset", "GBK"),
         ];
         let form = Arc::new(Form::read(&mut Settings::of_pairs("a1.sources.r1", &pairs), NAMES));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -78,12 +78,13 @@ fn read(settings: &mut Settings) -> Taildir {
     Taildir {
         groups: groups(settings),
         choices,
-        reader: EventReader::new(usize::MAX, FileCharset::read(settings, "inputCharset"), Multiline::read(settings)),
+        reader: EventReader::new(usize::MAX, FileCharset::read(settings), Multiline::read(settings)),
         scan_backoff_max: settings.millis("maxBackoffSleep", SCAN_BACKOFF_MAX_MS).max(SCAN_BACKOFF_MIN),
     }
 }
 
 fn position_file(settings: &mut Settings) -> Location {
+    settings.refuse_comment("positionFile");
     if let Some(path) = settings.optional("positionFile") {
         return Location::Configured(path.into());
     }
@@ -107,14 +108,15 @@ fn groups(settings: &mut Settings) -> Vec<Group> {
             .map(|key| (key.to_owned(), provided.get(key).unwrap_or_default().to_owned()))
             .collect();
         let key = format!("filegroups.{name}");
-        let Some(path) = settings.optional(&key) else {
+        settings.refuse_comment(&key);
+        let Some((path, pattern)) = settings.optional(&key).zip(settings.pattern(&key)) else {
             settings.refuse(
                 &key,
                 "it is missing: a directory and a file name pattern, such as /var/log/app/.*\\.log",
             );
             continue;
         };
-        match Group::new(&path, headers) {
+        match Group::new(&path, &pattern, headers) {
             Ok(group) => groups.push(group),
             Err(reason) => settings.refuse(&key, reason),
         }

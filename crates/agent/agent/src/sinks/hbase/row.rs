@@ -9,9 +9,10 @@ use dohle_hbase_client::Row;
 
 use super::GATEWAY_KEY;
 use super::json::JsonColumns;
-use crate::charset::Charset;
+use crate::charset::{Charset, escape_invalid};
 use crate::event::{Event, Taken};
 use crate::pattern::Pattern;
+use crate::placeholders::{with_placeholders, without_placeholders};
 use crate::settings::Settings;
 
 pub(super) enum Form {
@@ -154,16 +155,16 @@ impl Rows {
                 charset,
             } => {
                 header_charset = *charset;
-                let body = charset.read_text(event.body.clone());
-                let text = String::from_utf8_lossy(&body);
+                let (body, _) = charset.read_text(event.body.clone());
+                let (text, invalid) = with_placeholders(&body);
                 let groups = expression.regex.captures(&text).map_err(|error| error.to_string())?;
                 let groups = groups.ok_or("the body does not match the regular expression")?;
                 for (index, column) in columns.iter().enumerate() {
-                    let value = groups.get(index + 1).unwrap_or_default();
+                    let value = without_placeholders(groups.get(index + 1).unwrap_or_default().to_owned(), &invalid);
                     if *key_group == Some(index) {
-                        key = Some(value.to_owned());
+                        key = Some(escape_invalid(&value));
                     } else {
-                        row.add_cell(&charset.encode(column), value.as_bytes());
+                        row.add_cell(&charset.encode(column), &value);
                     }
                 }
             }

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
 use serde::de::IgnoredAny;
 
 use super::layout::{Encoding, Layout};
 use crate::event::Event;
+use crate::marks::TIME_ERROR;
 use crate::template::timestamp_ms;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,24 +35,29 @@ pub(super) const TIMESTAMP: &str = "@timestamp";
 /// Ends the name of a field that takes over from one whose type does not accept text.
 const RENAMED_SUFFIX: &str = "_text";
 
-/// Appends the document, on one line. An error says why the event is none.
+/// Ends the name of the field that has the bytes of a body which is not UTF-8.
+const BYTES_SUFFIX: &str = "_base64";
+
+/// Appends the document, on one line, and returns whether it has a substitute for the event's text or time. An error says why the event is none.
 ///
 /// `timestamp` is a field that the document must have, with the time to use if the event has none.
-pub(super) fn write(form: Form, layout: Layout, timestamp: Option<(&str, i64)>, event: &Event, out: &mut Vec<u8>) -> Result<(), String> {
-    let headers = &event.headers;
+pub(super) fn write(form: Form, layout: Layout, timestamp: Option<(&str, i64)>, event: &Event, out: &mut Vec<u8>) -> Result<bool, String> {
+    let (headers, text) = (&event.headers, str::from_utf8(&event.body).ok());
     let has_timestamp = match form {
+        Form::Body if text.is_none() => return Err("the body is not UTF-8; set inputCharset on the source".to_owned()),
         Form::Body => write_body(&event.body, timestamp.map(|(field, _)| field), out)?,
         Form::Dynamic => {
-            write_message("body", layout.body, &event.body, out);
+            write_message("body", layout.body, text.ok_or(&event.body[..]), out);
             if layout.headers == Encoding::Renamed {
                 write_headers_as_text("headers", headers, out);
             } else {
-                write_fields(headers.iter().filter(|(name, _)| *name != "body"), layout.headers, out);
+                let is_taken = |name: &str| name == "body" || text.is_none() && name.strip_suffix(BYTES_SUFFIX) == Some("body");
+                write_fields(headers.iter().filter(|(name, _)| !is_taken(name)), layout.headers, out);
             }
             layout.headers != Encoding::Renamed && timestamp.is_some_and(|(field, _)| headers.contains_key(field))
         }
         Form::Logstash => {
-            write_message("@message", layout.body, &event.body, out);
+            write_message("@message", layout.body, text.ok_or(&event.body[..]), out);
             let has_timestamp = write_logstash(headers, layout.headers, out);
             if layout.headers == Encoding::Renamed {
                 write_headers_as_text("@fields", headers, out);
@@ -64,20 +71,28 @@ pub(super) fn write(form: Form, layout: Layout, timestamp: Option<(&str, i64)>, 
             has_timestamp && timestamp.is_some_and(|(field, _)| field == TIMESTAMP)
         }
     };
+    let mut is_altered = text.is_none();
     if let (Some((field, arrival_ms)), false) = (timestamp, has_timestamp) {
         let provided = headers.get(TIMESTAMP).and_then(|text| text.parse().ok());
-        let arrival = Timestamp::from_millisecond(arrival_ms).unwrap_or_default();
-        write_timestamp(field, provided.or_else(|| event_time(headers)).unwrap_or(arrival), out);
+        let (own, arrival) = (provided.or_else(|| event_time(headers)), Timestamp::from_millisecond(arrival_ms));
+        write_timestamp(field, own.or(arrival.ok()).unwrap_or_default(), out);
+        let marked = headers.get(TIME_ERROR).map(String::as_str);
+        let unreadable = (own.is_none() && (headers.contains_key("timestamp") || headers.contains_key(TIMESTAMP))).then_some("unreadable");
+        // The other forms have the mark among their headers.
+        if let Some(error) = marked.or(unreadable).filter(|_| form == Form::Body || marked.is_none()) {
+            write_field(TIME_ERROR, error, Encoding::Text, out);
+        }
+        is_altered |= own.is_none() && marked.or(unreadable).is_some();
     }
     out.push(b'}');
-    Ok(())
+    Ok(is_altered)
 }
 
 /// Whether the event's document is the same at any time of delivery.
 pub(super) fn has_own_time(form: Form, event: &Event) -> bool {
     let at = |time_ms| {
         let mut out = Vec::new();
-        write(form, Layout::default(), Some((TIMESTAMP, time_ms)), event, &mut out).map(|()| out)
+        write(form, Layout::default(), Some((TIMESTAMP, time_ms)), event, &mut out).map(|_| out)
     };
     at(0) == at(1)
 }
@@ -100,13 +115,24 @@ fn write_body(body: &[u8], timestamp_field: Option<&str>, out: &mut Vec<u8>) -> 
     Ok(has_timestamp)
 }
 
-/// Opens the document with the field for the body.
-fn write_message(field: &str, encoding: Encoding, body: &[u8], out: &mut Vec<u8>) {
+/// Opens the document with the field for the body: its text, or else its bytes.
+fn write_message(field: &str, encoding: Encoding, body: Result<&str, &[u8]>, out: &mut Vec<u8>) {
     let suffix = if encoding == Encoding::Renamed { RENAMED_SUFFIX } else { "" };
     for part in ["{\"", field, suffix, "\":"] {
         out.extend_from_slice(part.as_bytes());
     }
-    write_value(body, encoding, out);
+    match body {
+        Ok(text) => write_value(text, encoding, out),
+        Err(bytes) => {
+            write_text(&String::from_utf8_lossy(bytes), out);
+            write_field(
+                &format!("{field}{BYTES_SUFFIX}"),
+                &BASE64_STANDARD.encode(bytes),
+                Encoding::Text,
+                out,
+            );
+        }
+    }
 }
 
 fn write_headers_as_text(field: &str, headers: &BTreeMap<String, String>, out: &mut Vec<u8>) {
@@ -152,14 +178,14 @@ fn write_field(name: &str, value: &str, encoding: Encoding, out: &mut Vec<u8>) {
     out.push(b',');
     write_text(name, out);
     out.push(b':');
-    write_value(value.as_bytes(), encoding, out);
+    write_value(value, encoding, out);
 }
 
-fn write_value(value: &[u8], encoding: Encoding, out: &mut Vec<u8>) {
-    if encoding == Encoding::Detected && is_object(value) {
-        write_json(value, out);
+fn write_value(value: &str, encoding: Encoding, out: &mut Vec<u8>) {
+    if encoding == Encoding::Detected && is_object(value.as_bytes()) {
+        write_json(value.as_bytes(), out);
     } else {
-        write_text(&String::from_utf8_lossy(value), out);
+        write_text(value, out);
     }
 }
 
@@ -216,11 +242,11 @@ mod tests {
 
     #[test]
     fn documents_have_the_forms_of_flume() {
-        let plain = event(b"a \"b\"\n\xff", &[("host", "web1"), ("timestamp", "1767571205007"), ("k", "v")]);
+        let plain = event(b"a \"b\"\n", &[("host", "web1"), ("timestamp", "1767571205007"), ("k", "v")]);
         let fields = json!({"host": "web1", "timestamp": "1767571205007", "k": "v"});
         assert_eq!(
             document(Form::Logstash, &plain),
-            json!({"@message": "a \"b\"\n\u{fffd}", "@timestamp": "2026-01-05T00:00:05.007Z", "@source_host": "web1", "@fields": fields})
+            json!({"@message": "a \"b\"\n", "@timestamp": "2026-01-05T00:00:05.007Z", "@source_host": "web1", "@fields": fields})
         );
         assert_eq!(document(Form::Logstash, &event(b"", &[])), json!({"@message": "", "@fields": {}}));
         assert_eq!(document(Form::Dynamic, &event(b"x", &[("a", "b")])), json!({"body": "x", "a": "b"}));
@@ -230,6 +256,31 @@ mod tests {
         for invalid in [plain, event(b"{\"a\":", &[])] {
             let written = write(Form::Body, Layout::default(), None, &invalid, &mut Vec::new());
             assert!(written.unwrap_err().contains("not a JSON object"));
+        }
+    }
+
+    #[test]
+    fn a_body_that_is_not_utf_8_keeps_its_bytes() {
+        let korean = event(b"{\"a\":\"\xb0\"}", &[]);
+        let (text, bytes) = ("{\"a\":\"\u{fffd}\"}", "eyJhIjoisCJ9");
+        assert_eq!(document(Form::Dynamic, &korean), json!({"body": text, "body_base64": bytes}));
+        assert_eq!(document(Form::Logstash, &korean)["@message_base64"], bytes);
+        let written = |form| write(form, Layout::default(), None, &korean, &mut Vec::new());
+        assert_eq!(written(Form::Logstash), Ok(true));
+        assert!(written(Form::Body).unwrap_err().contains("not UTF-8"));
+    }
+
+    #[test]
+    fn a_time_that_stands_in_for_an_unreadable_one_is_marked() {
+        let document = |form, header| document_with(form, Layout::default(), Some((TIMESTAMP, 0)), &event(b"{}", &[header]));
+        for form in [Form::Logstash, Form::Dynamic, Form::Body] {
+            assert_eq!(document(form, ("timestamp", "yesterday"))[TIME_ERROR], "unreadable");
+            assert_eq!(document(form, ("timestamp", "7"))[TIME_ERROR], Value::Null);
+            assert!(
+                document(form, (TIME_ERROR, "missing"))
+                    .to_string()
+                    .contains(r#""timestampError":"missing""#)
+            );
         }
     }
 

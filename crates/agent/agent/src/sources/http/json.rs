@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::lenient::{self, Kind, Value};
+use crate::charset::escape_invalid;
 use crate::event::Event;
 
 /// Reads `[{"headers": {...}, "body": "..."}, ...]`; a single event needs no array. Invalid UTF-8 in a body is kept.
@@ -64,8 +65,8 @@ fn headers(value: Value, number: usize) -> Result<BTreeMap<String, String>, Stri
         let Some(name) = name else {
             return Err(format!("a header of event {number} has no name"));
         };
-        let name = String::from_utf8_lossy(&name).into_owned();
-        headers.extend(value.map(|value| (name, String::from_utf8_lossy(&value).into_owned())));
+        let name = escape_invalid(&name);
+        headers.extend(value.map(|value| (name, escape_invalid(&value))));
     }
     Ok(headers)
 }

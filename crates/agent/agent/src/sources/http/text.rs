@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8};
 
-use crate::charset::{ByteOrder, FileCharset};
+use crate::charset::{self, FileCharset, OnInvalid};
 
-/// The encoding is that of the byte order mark, else the charset of `content_type`, else UTF-8. Invalid bytes of UTF-8 stay as they are.
+/// The encoding is that of the byte order mark, else the charset of `content_type`, else UTF-8. Invalid bytes stay as they are.
 pub(super) fn to_utf_8<'a>(body: &'a [u8], content_type: &str) -> Cow<'a, [u8]> {
     let name = charset_name(content_type).unwrap_or("UTF-8").to_ascii_uppercase();
     let (encoding, mark) = match (body, name.as_str()) {
@@ -18,7 +18,7 @@ pub(super) fn to_utf_8<'a>(body: &'a [u8], content_type: &str) -> Cow<'a, [u8]> 
     if encoding == UTF_8 {
         return body.into();
     }
-    encoding.decode_without_bom_handling(body).0.into_owned().into_bytes().into()
+    Vec::from(charset::decode(encoding, body.to_vec().into(), OnInvalid::Keep).0).into()
 }
 
 fn charset_name(content_type: &str) -> Option<&str> {
@@ -28,15 +28,18 @@ fn charset_name(content_type: &str) -> Option<&str> {
 }
 
 fn declared(name: &str) -> &'static Encoding {
-    match FileCharset::named(name).unwrap_or(FileCharset::UTF_8) {
-        FileCharset::Narrow(charset) => charset.encoding(),
-        FileCharset::Utf16(order) => order.unwrap_or(ByteOrder::Big).encoding(),
-    }
+    FileCharset::named(name).map_or(UTF_8, FileCharset::encoding)
 }
 
 fn from_utf_32(body: &[u8], unit: fn([u8; 4]) -> u32) -> Vec<u8> {
-    let letters = body.as_chunks().0.iter().map(|bytes| char::from_u32(unit(*bytes)));
-    String::from_iter(letters.map(|letter| letter.unwrap_or(char::REPLACEMENT_CHARACTER))).into_bytes()
+    let mut text = Vec::with_capacity(body.len());
+    for bytes in body.as_chunks().0 {
+        match char::from_u32(unit(*bytes)) {
+            Some(letter) => text.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes()),
+            None => text.extend_from_slice(bytes),
+        }
+    }
+    text
 }
 
 #[cfg(test)]
@@ -73,6 +76,7 @@ mod tests {
             assert_eq!(to_utf_8(&body, "application/json"), body, "{name}");
         }
         assert_eq!(to_utf_8(b"[\xe9]", "text/plain; Charset=\"latin1\""), "[é]".as_bytes());
+        assert_eq!(to_utf_8(b"[\xff]", "text/plain; charset=EUC-KR"), &b"[\xff]"[..]);
         // These bytes are also valid UTF-8.
         assert_eq!(to_utf_8(b"[\xc3\xa2]", "text/plain; charset=EUC-KR"), "[창]".as_bytes());
         assert_eq!(to_utf_8(b"[\xe9]", "application/json"), &b"[\xe9]"[..]);

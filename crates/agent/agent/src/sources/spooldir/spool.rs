@@ -25,6 +25,7 @@ use crate::limits::FOLDER_LISTED_EVERY;
 use crate::loss::Losses;
 use crate::pattern::Pattern;
 use crate::sources::file_events::{EventReader, Writer};
+use crate::sources::file_lines::InvalidLines;
 use crate::sources::line_ids::LineIds;
 
 /// Files with a stalled writer that are put aside. A further one holds up the files behind it.
@@ -102,6 +103,7 @@ pub(super) struct Spool {
 /// Lines of the current file, or all of it.
 pub(super) struct Batch {
     parts: Vec<(u64, Bytes)>,
+    invalid: InvalidLines,
     headers: BTreeMap<String, String>,
     /// A header, and the source of its values.
     id: Option<(String, LineIds)>,
@@ -117,6 +119,7 @@ impl Batch {
             if let Some((name, ids)) = &self.id {
                 headers.insert(name.clone(), ids.of(*offset, body, &mut digest));
             }
+            self.invalid.mark(*offset, &mut headers);
             let body = body.clone();
             Event { headers, body }
         };
@@ -323,9 +326,12 @@ impl Spool {
     /// What is there of the current file: of one that is not whole yet, only whole events.
     fn read(&mut self, writer: Writer) -> io::Result<Option<Batch>> {
         let Some(current) = &mut self.current else { return Ok(None) };
+        let mut invalid = InvalidLines::default();
         let (parts, end) = match self.choices.unit {
             Unit::Line => {
-                let found = self.reader.read(&mut &current.file, current.offset, writer)?;
+                let found = self.reader.read(&mut &current.file, current.offset, writer);
+                let found = found.map_err(|error| explain(&current.path, &error))?;
+                invalid = found.invalid;
                 (found.lines, found.end)
             }
             Unit::File { .. } if writer != Writer::Finished => return Ok(None),
@@ -344,7 +350,13 @@ impl Spool {
             headers.insert(name.clone(), file.to_string_lossy().into_owned());
         }
         let id = self.choices.id_header.clone().map(|name| (name, current.ids.clone()));
-        Ok(Some(Batch { parts, headers, id, end }))
+        Ok(Some(Batch {
+            parts,
+            invalid,
+            headers,
+            id,
+            end,
+        }))
     }
 
     /// The current file has been read to its end. After an error it stays the current one, and is not begun anew.

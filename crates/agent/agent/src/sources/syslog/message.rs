@@ -9,7 +9,9 @@ use bytes::Bytes;
 use memchr::memchr;
 
 use super::time::{self, Clock, is_blank};
+use crate::charset::escape_invalid;
 use crate::event::Event;
+use crate::marks::TIME_ERROR;
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// Says that a message is `Invalid` (no priority) or `Incomplete` (cut, for it was too long).
@@ -86,18 +88,24 @@ pub(super) fn read(message: &Bytes, names: Names, retained: &RetainedFields, clo
         set(STATUS, "Invalid".to_owned());
         return Event { headers, body: message };
     };
-    let number: u32 = text_of(parts.priority).parse().unwrap_or_default();
+    let number: u32 = escape_invalid(parts.priority).parse().unwrap_or_default();
     set("Facility", (number / 8).to_string());
     set("Severity", (number % 8).to_string());
-    set(names.priority, text_of(parts.priority));
+    set(names.priority, escape_invalid(parts.priority));
     if !parts.version.is_empty() {
-        set(names.version, text_of(parts.version));
+        set(names.version, escape_invalid(parts.version));
     }
     set("timestamp", parts.time_ms.unwrap_or(clock.now_ms).to_string());
+    match (parts.time_ms, parts.time_text) {
+        (Some(_), _) => None,
+        (None, b"") => set(TIME_ERROR, "missing".to_owned()),
+        // The body does not have it any more.
+        (None, text) => set(TIME_ERROR, format!("unreadable: {}", escape_invalid(text))),
+    };
     let host = if parts.host.is_empty() {
         peer.to_owned()
     } else {
-        text_of(parts.host)
+        escape_invalid(parts.host)
     };
     if !host.is_empty() {
         set("host", host);
@@ -108,10 +116,6 @@ pub(super) fn read(message: &Bytes, names: Names, retained: &RetainedFields, clo
         body(&message, &parts, retained)
     };
     Event { headers, body }
-}
-
-fn text_of(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
 }
 
 /// The text, behind the parts that are to be kept.
@@ -276,6 +280,14 @@ mod tests {
             header("host"),
             String::from_utf8_lossy(&event.body).into_owned(),
         )
+    }
+
+    #[test]
+    fn a_message_that_gets_the_time_of_its_arrival_is_marked() {
+        let mark = |message| event(message, "none").headers.remove(TIME_ERROR);
+        assert_eq!(mark(b"<14>Jan  5 12:00:00 h x"), None);
+        assert_eq!(mark(b"<14>x").unwrap(), "missing");
+        assert_eq!(mark(b"<14>Okt  5 12:00:00 h x").unwrap(), "unreadable: Okt  5 12:00:00");
     }
 
     #[test]

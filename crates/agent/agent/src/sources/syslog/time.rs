@@ -2,14 +2,11 @@
 
 use jiff::civil::DateTime;
 
-use crate::zone::{Zone, offset_seconds};
+use crate::zone::{Zone, in_latest_year, offset_seconds};
 
 const MONTHS: [&[u8; 3]; 12] = [
     b"jan", b"feb", b"mar", b"apr", b"may", b"jun", b"jul", b"aug", b"sep", b"oct", b"nov", b"dec",
 ];
-
-/// A time without a year may be so far ahead of our clock; a later one was last year's.
-const AHEAD_MS_MAX: i64 = 31 * 86_400_000;
 
 /// Against what a time is read that is not whole.
 pub(super) struct Clock<'a> {
@@ -144,12 +141,7 @@ pub(super) fn bsd(text: &[u8], clock: &Clock) -> Option<(i64, usize)> {
         |year: i16| Some(zone.epoch_ms(DateTime::new(year, month, day, hour, minute, second, nanos).ok()?)? - offset_ms.unwrap_or(0));
     let epoch_ms = match year {
         Some(year) => in_year(year)?,
-        None => {
-            let this_year = clock.year();
-            // February 29 may be years ago.
-            let years = (this_year - 8..=this_year + 1).rev();
-            years.filter_map(in_year).find(|time| *time <= clock.now_ms + AHEAD_MS_MAX)?
-        }
+        None => in_latest_year(clock.now_ms, in_year)?,
     };
     Some((epoch_ms, cursor.at))
 }

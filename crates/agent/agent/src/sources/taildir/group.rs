@@ -34,8 +34,8 @@ pub(super) struct Group {
 }
 
 impl Group {
-    /// `path` is a folder, and a regular expression for the names of its files.
-    pub(super) fn new(path: &str, headers: BTreeMap<String, String>) -> Result<Group, String> {
+    /// `path` is a folder, and a regular expression for the names of its files. `pattern` is the same value, read as a pattern.
+    pub(super) fn new(path: &str, pattern: &str, headers: BTreeMap<String, String>) -> Result<Group, String> {
         let (folder, name) = path.rsplit_once('/').ok_or("it must be an absolute path")?;
         if !folder.starts_with('/') && !path.starts_with('/') {
             return Err("it must be an absolute path".to_owned());
@@ -43,7 +43,11 @@ impl Group {
         if name.is_empty() {
             return Err(format!("a file name pattern must follow the last /, such as {path}.*"));
         }
-        let name = Pattern::name(name).map_err(|error| format!("{name:?} is not a valid regular expression: {error}"))?;
+        if folder.contains('*') {
+            return Err("only the file name can be a pattern; give each directory a file group".to_owned());
+        }
+        let name = pattern.rsplit_once('/').map_or(name, |(_, name)| name);
+        let name = Pattern::file_name(name).map_err(|error| format!("{name:?} is not a valid regular expression: {error}"))?;
         Ok(Group {
             folder: if folder.is_empty() { "/".into() } else { folder.into() },
             name,

@@ -66,6 +66,18 @@ pub(super) fn is_archive(path: &Path) -> bool {
     name.ends_with(".gz") || without_number(&name, false).next().is_some()
 }
 
+/// Whether a name like that of a rotated file is as likely that of another log: it still ends with the log's extension, after a counter.
+pub(super) fn may_be_live(path: &Path) -> bool {
+    let name = of(path);
+    let mut parts = name.rsplit('.').map(shape);
+    parts.next().is_some_and(|extension| extension != "#") && parts.next().is_some_and(|counter| counter == "#")
+}
+
+/// Whether the names differ only in their numbers and their compression.
+pub(super) fn is_same_scheme(one: &Path, other: &Path) -> bool {
+    shape(uncompressed(&of(one))) == shape(uncompressed(&of(other)))
+}
+
 /// The path, and those that it may be a rotated file of.
 pub(super) fn family(path: &Path) -> Vec<PathBuf> {
     let originals = originals(&of(path)).into_iter().map(|name| path.with_file_name(name));

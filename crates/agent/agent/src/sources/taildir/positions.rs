@@ -30,6 +30,8 @@ pub(super) struct Position {
     pub(super) length: Option<u64>,
     /// The size of a gzip file when `length` was measured.
     pub(super) gzip_size: Option<u64>,
+    /// Its modification time when it was first seen with this text and name, in milliseconds. The agent's clock may differ from the disk's.
+    pub(super) text_since_ms: Option<u64>,
     /// The file has no name of its group now.
     pub(super) is_rotated: bool,
     /// It was written to within `idleTimeout`.
@@ -86,6 +88,7 @@ fn read(entry: &Value) -> Option<Position> {
         ids: LineIds::read(entry, offset("length").unwrap_or(0)),
         length: offset("length"),
         gzip_size: offset("gzipSize"),
+        text_since_ms: offset("textSince"),
         is_rotated: entry["rotated"] == true,
         is_active: entry["active"] == true,
         is_ignored: entry["ignored"] == true,
@@ -111,6 +114,7 @@ pub(super) fn save<'a>(path: &Path, positions: impl Iterator<Item = &'a Position
         let optional = [
             ("length", position.length.map(Value::from)),
             ("gzipSize", position.gzip_size.map(Value::from)),
+            ("textSince", position.text_since_ms.map(Value::from)),
             ("rotated", position.is_rotated.then_some(Value::Bool(true))),
             ("active", position.is_active.then_some(Value::Bool(true))),
             ("ignored", position.is_ignored.then_some(Value::Bool(true))),
@@ -153,6 +157,7 @@ mod tests {
         let path = folder.path().join("deep/er/positions.json");
         assert_eq!(load(&path).unwrap(), Positions::new());
         let ours = Position {
+            text_since_ms: Some(7),
             inode: u64::MAX,
             device: None,
             offset: 7,

@@ -8,6 +8,7 @@
 mod copies;
 mod later;
 mod missing;
+mod neighbors;
 mod scan;
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
@@ -28,7 +29,7 @@ use crate::id_tag::Digest;
 use crate::loss::{Loss, Losses};
 use crate::positions as shown;
 use crate::sources::file_events::{EventReader, Writer};
-use crate::sources::file_lines::FileLines;
+use crate::sources::file_lines::{FileLines, InvalidLines};
 use crate::sources::line_ids::LineIds;
 use later::Interrupted;
 use missing::{Cause, Missing};
@@ -106,6 +107,7 @@ struct Start {
 /// Lines of one file that follow each other.
 pub(super) struct Batch {
     lines: Vec<(u64, Bytes)>,
+    invalid: InvalidLines,
     headers: BTreeMap<String, String>,
     offset_header: Option<String>,
     /// A header, and the source of its values.
@@ -123,6 +125,7 @@ impl Batch {
             if let Some((name, ids)) = &self.id {
                 headers.insert(name.clone(), ids.of(*offset, body, &mut digest));
             }
+            self.invalid.mark(*offset, &mut headers);
             Event {
                 headers,
                 body: body.clone(),
@@ -314,6 +317,7 @@ impl Tail {
         self.in_flight = Some((serial, found.end));
         Batch {
             lines: found.lines,
+            invalid: found.invalid,
             headers,
             offset_header: self.choices.offset_header.clone(),
             id: self.choices.id_header.clone().zip(self.files[&serial].position.ids.clone()),

@@ -86,6 +86,11 @@ pub(super) struct Tailed {
     pub(super) drained: Option<Writer>,
 }
 
+pub(super) fn epoch_ms(time: SystemTime) -> u64 {
+    time.duration_since(SystemTime::UNIX_EPOCH)
+        .map_or(0, |since| since.as_millis() as u64)
+}
+
 impl Tailed {
     /// `known_as` is its name in the group.
     pub(super) fn new(path: PathBuf, known_as: PathBuf, metadata: &Metadata, group: usize, open_files: &OpenFiles) -> Tailed {
@@ -211,6 +216,9 @@ impl Tailed {
         self.damage = content.damage.clone();
         content.release_memory();
         (position.length, position.fingerprint) = (Some(length), fingerprint);
+        if length > 0 {
+            position.text_since_ms.get_or_insert(epoch_ms(modified));
+        }
         position.gzip_size = (is_gzip && !position.is_ignored).then_some(size);
         (self.seen, self.changed, self.drained) = (Some((size, modified)), Instant::now(), None);
         if self.stage != Stage::Followed {
@@ -272,6 +280,7 @@ impl Tailed {
         }
         (self.position.length, self.position.fingerprint) = (known.length, known.fingerprint);
         (self.position.offset, self.position.gzip_size) = (known.offset, known.gzip_size);
+        self.position.text_since_ms = known.text_since_ms.filter(|_| is_same_name);
         Ok(true)
     }
 
@@ -325,7 +334,7 @@ impl Tailed {
     pub(super) fn found(&mut self, path: &Path, name: Name, group: usize) {
         if self.path != path {
             tracing::info!("{} is now {}", self.path.display(), path.display());
-            self.path = path.to_owned();
+            (self.path, self.position.text_since_ms) = (path.to_owned(), None);
         }
         (self.name, self.former) = (name, None);
         if name == Name::Listed && self.position.path != path {

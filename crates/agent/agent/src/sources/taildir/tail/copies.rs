@@ -1,6 +1,6 @@
 //! Tells new files from copies of followed ones. Rotation makes the copy before it truncates or deletes the original.
 //!
-//! In doubt a file is read: that may repeat lines, but never loses any.
+//! In doubt a file is no copy: that may repeat lines, but never loses any.
 
 use std::collections::HashMap;
 use std::io;
@@ -45,7 +45,9 @@ impl Tail {
             let Ok(original) = self.original_of(serial, &families) else {
                 continue;
             };
+            let is_neighbor = original.is_none() && self.is_neighbor(serial);
             let file = self.files.get_mut(&serial).expect("it was listed");
+            file.position.is_ignored |= is_neighbor;
             file.stage = original.map_or(Stage::Followed, Stage::CopyOf);
             (self.has_news, self.has_new_files) = (true, true);
             match (original, file.format) {

@@ -187,6 +187,59 @@ fn later_rotations_are_read_in_order_under_any_naming_scheme() {
 }
 
 #[test]
+fn another_log_with_the_name_of_a_rotated_file_is_not_read() {
+    for name in ["app.2.log", "app.log.2", "app-20240131.log"] {
+        for is_stopped in [false, true] {
+            let logs = Logs::new();
+            logs.write("ours\n");
+            logs.date("app.log", 5);
+            let mut tail = logs.start("app\\.log", &[]);
+            assert_eq!(read(&mut tail), ["ours"]);
+            logs.archive(name, b"foreign\n", 60);
+            if is_stopped {
+                drop(tail);
+                logs.date("positions.json", 10);
+                tail = logs.start("app\\.log", &[]);
+            }
+            assert_eq!(read(&mut tail), NONE, "{name}");
+            append(&logs.path(name), "foreign\n");
+            logs.copy_and_truncate("app.log.1");
+            logs.write("more\n");
+            assert_eq!(read(&mut tail), ["more"], "{name}");
+            tail.stop();
+            assert_eq!((read(&mut logs.start("app\\.log", &[])), lost(&logs.losses)), (vec![], (0, 0)));
+        }
+    }
+}
+
+#[test]
+fn a_counter_before_the_extension_is_a_rotation_only_if_the_log_is_rotated_so() {
+    for (seen, copy, expected, losses) in [
+        ("seen\n", "app.2.log", &["next", "last"][..], 0),
+        ("seen\n", "app.log.1", &["last"], 0),
+        ("", "app.log.1", &["last"], 1),
+    ] {
+        let logs = Logs::new();
+        logs.stop_after(seen);
+        fs::rename(logs.path("app.log"), logs.path(copy)).unwrap();
+        logs.date(copy, 20);
+        logs.archive("app.1.log", b"next\n", 21);
+        logs.write("last\n");
+        assert_eq!(read(&mut logs.start("app\\.log", &[])), expected, "{copy}");
+        assert_eq!(lost(&logs.losses).0.min(1), losses, "{copy}");
+    }
+}
+
+#[test]
+fn a_file_group_that_can_match_nothing_is_refused() {
+    for path in ["/var/log/app.log # the shop", "/var/log/*/app.log"] {
+        let mut settings = Settings::of_pairs("a1.sources.r1", &[("filegroups", "f"), ("filegroups.f", path)]);
+        groups(&mut settings);
+        assert!(settings.has_errors(), "{path}");
+    }
+}
+
+#[test]
 fn a_later_rotation_is_read_once_or_else_recorded() {
     let (logs, seen) = (Logs::new(), text(&numbered("seen", 2)));
     logs.stop_after(&seen);
