@@ -108,7 +108,7 @@ def test_the_python_client_administers_a_subject(node: RegistryNode, topic: str)
     assert not admin.test_compatibility(topic, text)
     with pytest.raises(SchemaRegistryError, match="cannot read data of version 1") as refused:
         admin.register_schema(topic, text)
-    assert (refused.value.http_status_code, refused.value.error_code) == (409, 409)
+    assert (refused.value.http_status_code, refused.value.error_code) == (409, 40901)
     admin.set_compatibility(topic, "NONE")
     assert (admin.get_compatibility(topic), admin.register_schema_full_response(topic, text).version) == ("NONE", 2)
     assert (admin.delete_version(topic, 1), admin.delete_subject(topic)) == (1, [2])
@@ -127,7 +127,7 @@ def test_franz_go(node: RegistryNode) -> None:
         "referrers": True,
         "usages": True,
         "compatible": False,
-        "refused": 409,
+        "refused": 40901,
         "referenced": 42206,
         "level": "NONE",
         "protobuf": 2,

@@ -94,13 +94,21 @@ def test_a_rollback_stops_the_table_and_offers_both_choices(lake: Lake, catalog:
     lake.check()
 
 
-def test_a_dropped_table_is_written_again(lake: Lake, catalog: StoreProxy) -> None:
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_dropped_table_is_written_again_only_on_request(lake: Lake, catalog: StoreProxy, is_running: bool) -> None:
     lake.produce(5)
-    writer = lake.start()
-    lake.catch_up(writer)
+    if is_running:
+        writer = lake.start()
+        lake.catch_up(writer)
+    else:
+        lake.once()
     lake.table().catalog.drop_table(("kafka", lake.topic))
-    writer.wait_for_log("the table was dropped")
-    lake.catch_up(writer)
+    if is_running:
+        writer.wait_for_log("the table was dropped")
+        writer.stop()
+    said = lake.once(status=1)
+    assert "the table was dropped" in said
+    lake.once(**answer(said, "reread"))
     lake.check()
 
 

@@ -75,7 +75,8 @@ def test_a_late_commit_does_not_hide_a_table_that_was_made_again(lake: Lake, sto
     writer.wait("it commits", commit.reached.is_set)
     for name in store.store.sizes(f"lake/{lake.topic}/"):
         store.store.delete(name)
-    lake.once()
+    # Another group has no offsets that would reveal the dropped table.
+    lake.once(group_id="another")
     commit.release()
     lake.produce(3)
     lake.catch_up(writer)

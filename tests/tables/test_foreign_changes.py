@@ -100,7 +100,7 @@ class Trial:
         self.of_renamed_tables |= set(self.lake.folder.rglob("*.parquet"))
         table.catalog.rename_table(("kafka", self.lake.topic), ("kafka", name))
         self.forget_table()
-        self.write()
+        self.write(**answer(self.lake.once(status=1), "reread"))
 
     def roll_back(self) -> None:
         earlier = self.lake.table().current_snapshot().snapshot_id

@@ -8,7 +8,7 @@ import pytest
 
 from harness.other_engine import OtherEngine, local, read, used_files
 from harness.store_proxy import StoreProxy
-from harness.tables import Lake
+from harness.tables import Lake, answer
 
 python_only = pytest.mark.parametrize("catalog", ["python"], indirect=True)
 DAY_MS = 86_400_000
@@ -165,9 +165,9 @@ def test_a_renamed_table_keeps_its_folder_to_itself(lake: Lake, catalog: StorePr
     tables.rename_table(("kafka", lake.topic), ("kafka", name))
     lake.produce(1)
     if is_running:
-        writer.wait_for_log("has the files of a renamed or dropped table")
-        lake.catch_up(writer)
+        writer.wait_for_log("the table was dropped or renamed")
         writer.stop()
+    assert "has the files of a renamed or dropped table" in lake.once(**answer(lake.once(status=1), "reread"))
     tidy(lake)
     lake.check()
     assert not any(path.is_relative_to(lake.path) for path in used_files(lake.table()))

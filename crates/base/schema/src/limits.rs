@@ -15,7 +15,7 @@ pub(crate) const EXCERPT_CHARS_MAX: usize = 120;
 /// Fields and items in the path of a message about data.
 pub(crate) const PATH_SEGMENTS_MAX: usize = 16;
 
-/// Incompatibilities, and warnings, that one comparison of Avro or JSON schemas lists.
+/// Incompatibilities that one comparison of Avro or JSON schemas lists.
 pub const MESSAGES_MAX: usize = 50;
 
 /// Steps of one comparison of Avro or JSON schemas, and of checking the defaults of an Avro schema.
@@ -143,7 +143,7 @@ pub const PROTOBUF_VALUES_MAX: usize = 4_000_000;
 /// One Protobuf record as JSON.
 pub const PROTOBUF_JSON_BYTES_MAX: usize = 64 << 20;
 
-/// The incompatibilities, and the warnings, that a comparison of Protobuf schemas lists.
+/// The incompatibilities that a comparison of Protobuf schemas lists.
 pub const PROTOBUF_FINDINGS_MAX: usize = 100;
 
 /// MessagePack's arrays and maps within each other.

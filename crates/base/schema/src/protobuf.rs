@@ -173,6 +173,10 @@ impl ProtobufSchema {
             .collect()
     }
 
+    pub(crate) fn has_packed_type(&self, url: &str) -> bool {
+        self.pool.message_at(url).is_some()
+    }
+
     pub(crate) fn renamed_fields(&self) -> BTreeSet<(&str, &str)> {
         let fields = self.pool.messages.values().flat_map(|message| message.fields.values());
         let names = fields.map(|field| (field.json_name.as_str(), field.name.as_str()));

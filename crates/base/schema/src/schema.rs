@@ -102,8 +102,6 @@ pub enum Policy {
 pub struct Comparison {
     /// Each names the field and a way out.
     pub incompatibilities: Vec<String>,
-    /// Changes that the format's rules allow, but that alter what the data means.
-    pub warnings: Vec<String>,
     /// The comparison ended at a limit, which is its only incompatibility. The schemas may be compatible.
     pub is_incomplete: bool,
 }
@@ -115,7 +113,6 @@ impl Comparison {
             incompatibilities: vec![format!(
                 "the comparison exceeds a limit: {limit}: simplify the schema, or set the compatibility level to NONE"
             )],
-            warnings: Vec::new(),
             is_incomplete: true,
         }
     }
@@ -342,6 +339,11 @@ impl Schema {
             Format::Json(schema) => schema.template(),
         };
         vec![Template { message: None, json }]
+    }
+
+    /// Whether this is a Protobuf schema that cannot decode an `Any` with this type URL.
+    pub fn lacks_packed_type(&self, url: &str) -> bool {
+        matches!(&self.0, Format::Protobuf(schema) if !schema.has_packed_type(url))
     }
 
     /// For Protobuf, the name in JSON and the declared name of each field for which they differ.

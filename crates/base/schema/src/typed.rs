@@ -75,8 +75,6 @@ pub struct Member {
     pub name: String,
     /// Earlier names of the field.
     pub aliases: Vec<String>,
-    /// The key of a Protobuf field in JSON text, if it is more than another spelling of the name.
-    pub json_name: Option<String>,
     pub doc: Option<String>,
     /// The attribute `field-id` of an Avro field.
     pub field_id: Option<i64>,
@@ -88,7 +86,6 @@ impl Member {
         Self {
             name: name.to_owned(),
             aliases: Vec::new(),
-            json_name: None,
             doc: None,
             field_id: None,
             shape,

@@ -92,14 +92,18 @@ impl Contract {
         changed
     }
 
+    fn rules(&self) -> impl Iterator<Item = &Value> {
+        self.rule_set
+            .iter()
+            .flat_map(|rule_set| RULE_LISTS.iter().flat_map(|list| items(&rule_set[list])))
+    }
+
     pub(crate) fn has_rule_of_type(&self, name: &str) -> bool {
-        let has_rule = |rule_set: &Value| {
-            RULE_LISTS
-                .iter()
-                .flat_map(|list| items(&rule_set[list]))
-                .any(|rule| rule["type"] == name)
-        };
-        self.rule_set.as_deref().is_some_and(has_rule)
+        self.rules().any(|rule| rule["type"] == name)
+    }
+
+    pub(crate) fn has_rule_for_tags(&self) -> bool {
+        self.rules().any(|rule| !items(&rule["tags"]).is_empty())
     }
 
     /// A new version inherits the parts that it does not bring.

@@ -28,7 +28,7 @@ impl ApiError {
     pub const NO_LEVEL: u32 = 40408;
     pub const NO_MODE: u32 = 40409;
     pub const METHOD_NOT_ALLOWED: u32 = 405;
-    pub const INCOMPATIBLE: u32 = 409;
+    pub const INCOMPATIBLE: u32 = 40901;
     pub const UNPROCESSABLE: u32 = 422;
     pub const INVALID_SCHEMA: u32 = 42201;
     pub const INVALID_VERSION: u32 = 42202;

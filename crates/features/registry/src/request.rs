@@ -56,6 +56,7 @@ static ROUTES: &[(&str, &str, Handler)] = &[
     ("DELETE", "/mode/{subject}", configure::delete_mode),
     ("GET", "/contexts", server::contexts),
     ("GET", "/associations/resources/{namespace}/{resource}", server::associations),
+    ("GET", "/v1/metadata/deployment", server::deployment),
     ("GET", "/v1/metadata/id", server::cluster),
     ("GET", "/v1/metadata/version", server::version),
     ("GET", "/", server::root),
@@ -122,7 +123,7 @@ pub struct Decision {
     pub offset: i64,
     /// What the records do, for the log.
     pub summary: String,
-    /// Changes that pass the compatibility check and can still do harm.
+    /// Flaws and forced changes that were accepted.
     pub warnings: Vec<String>,
 }
 

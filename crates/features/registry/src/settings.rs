@@ -106,7 +106,8 @@ impl Settings {
 
     pub(crate) fn policy(&self) -> Policy {
         match self.text("compatibilityPolicy") {
-            Some("LENIENT") => Policy::Lenient,
+            // Confluent's logical policies are the lenient one, with checks for Flink and Iceberg on top.
+            Some("LENIENT" | "LOGICAL" | "LOGICAL_V3") => Policy::Lenient,
             _ => Policy::Strict,
         }
     }

@@ -19,6 +19,7 @@ use crate::cache::Cache;
 use crate::error::{Kind, RegistryError};
 use crate::limits::{LOOKUP_TTL, RESPONSE_BYTES_MAX};
 use crate::resolve::{Lookup, Registered};
+use crate::rules::check_writable;
 use crate::server::Server;
 use crate::settings::RegistrySettings;
 use crate::source::{Parsed, SchemaSource};
@@ -180,6 +181,12 @@ impl RegistryClient {
         Ok(self.parsed(id, subject).await?.schema)
     }
 
+    /// Like [`RegistryClient::schema_in`], to encode with. Fails if the schema has rules for writing.
+    pub async fn schema_to_write(&self, id: SchemaId, subject: &str) -> Result<Arc<Schema>, RegistryError> {
+        let parsed = self.parsed(id, subject).await?;
+        parsed.writable.map(|()| parsed.schema)
+    }
+
     pub(crate) async fn parsed(&self, id: SchemaId, subject: &str) -> Result<Parsed, RegistryError> {
         let key = (self.authorization.clone(), id, subject.to_owned());
         match self.shared.schemas.get(&key) {
@@ -190,7 +197,8 @@ impl RegistryClient {
         let source = SchemaSource::from_json(&response)?;
         // The schema may have been found in another context, where its references lie too.
         let found = response["subject"].as_str().filter(|found| !context_of(found).is_empty());
-        let parsed = Box::pin(self.parse(&source, found.unwrap_or(subject), dohle_schema::Strictness::Stored)).await?;
+        let mut parsed = Box::pin(self.parse(&source, found.unwrap_or(subject), dohle_schema::Strictness::Stored)).await?;
+        parsed.writable = check_writable(&response);
         let bytes = parsed.bytes + subject.len() + self.authorization.as_deref().map_or(0, str::len);
         self.shared.schemas.insert(key, parsed.clone(), bytes);
         Ok(parsed)

@@ -10,6 +10,7 @@ mod decoder;
 mod error;
 pub mod limits;
 mod resolve;
+mod rules;
 mod server;
 mod settings;
 mod source;

@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::client::{RegistryClient, path_segment};
 use crate::error::RegistryError;
 use crate::limits::{LATEST_TTL, LOOKUP_TTL};
+use crate::rules::check_writable;
 use crate::source::{Parsed, SchemaSource, integer};
 use crate::subject::{Part, SubjectName};
 
@@ -32,6 +33,7 @@ pub struct Registered {
     pub id: i32,
     pub version: i32,
     pub schema: Arc<Schema>,
+    writable: Result<(), RegistryError>,
 }
 
 #[derive(PartialEq, Eq, Hash)]
@@ -50,8 +52,20 @@ impl Registered {
 }
 
 impl RegistryClient {
-    /// The schema for a key or value of `topic`. The result is cached briefly, and for as long as the registry is unavailable.
+    /// The schema to write a key or value of `topic` with. Fails if it has rules for writing.
     pub async fn resolve(&self, topic: &str, part: Part, name: SubjectName, selector: Selector) -> Result<Arc<Registered>, RegistryError> {
+        let registered = self.select(topic, part, name, selector).await?;
+        registered.writable.clone().map(|()| registered)
+    }
+
+    /// The latest schema of a topic's keys or values, for a reader.
+    pub async fn latest(&self, topic: &str, part: Part) -> Result<Arc<Schema>, RegistryError> {
+        let registered = self.select(topic, part, SubjectName::Topic, Selector::Latest).await?;
+        Ok(Arc::clone(&registered.schema))
+    }
+
+    /// The result is cached briefly, and for as long as the registry is unavailable.
+    async fn select(&self, topic: &str, part: Part, name: SubjectName, selector: Selector) -> Result<Arc<Registered>, RegistryError> {
         let ttl = match selector {
             Selector::Latest | Selector::Version(-1) => LATEST_TTL,
             _ => LOOKUP_TTL,
@@ -115,6 +129,7 @@ impl RegistryClient {
             version: integer(&response, "version")?,
             subject,
             schema: parsed.schema,
+            writable: parsed.writable.and(check_writable(&response)),
         };
         Ok((registered, parsed.bytes))
     }

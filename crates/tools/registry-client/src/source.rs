@@ -35,6 +35,8 @@ pub(crate) struct Parsed {
     pub(crate) source: Arc<SchemaSource>,
     /// The size of its text and that of its references.
     pub(crate) bytes: usize,
+    /// What its rules allow, if it was fetched by its id.
+    pub(crate) writable: Result<(), RegistryError>,
 }
 
 impl SchemaSource {
@@ -111,6 +113,7 @@ impl RegistryClient {
             schema: Arc::new(schema.map_err(|error| RegistryError::new(Kind::InvalidSchema, error))?),
             source: Arc::new(source.clone()),
             bytes: source.text.len() + texts.iter().map(|(_, text)| text.len()).sum::<usize>(),
+            writable: Ok(()),
         })
     }
 

@@ -297,3 +297,42 @@ async fn references_lie_in_the_context_where_the_id_was_found() {
     let decoded = decoder.decode(&record(b"\0\0\0\0\x01\0"), Part::Value).await.unwrap();
     assert_eq!(decoded.unwrap().json, "\"RIGHT\"");
 }
+
+#[tokio::test]
+async fn a_schema_with_a_rule_for_writing_is_only_read() {
+    for (list, rule, is_writable) in [
+        (
+            "domainRules",
+            json!({"name": "hide", "type": "ENCRYPT", "mode": "WRITEREAD"}),
+            false,
+        ),
+        ("encodingRules", json!({"name": "hide", "type": "ENCRYPT_PAYLOAD"}), false),
+        ("domainRules", json!({"name": "hide", "type": "ENCRYPT", "disabled": true}), true),
+        ("domainRules", json!({"name": "check", "type": "CEL", "mode": "READ"}), true),
+        (
+            "migrationRules",
+            json!({"name": "rename", "type": "JSONATA", "mode": "UPGRADE"}),
+            true,
+        ),
+    ] {
+        let response = json!({"id": 7, "version": 1, "schema": "\"string\"", "ruleSet": {list: [rule]}});
+        let source = SchemaSource::from_json(&response).unwrap();
+        let client = client(&serve(move |_| (200, response.clone())).await.0);
+        let (register, normalize) = (true, false);
+        for selector in [
+            Selector::Latest,
+            Selector::Id(7),
+            Selector::Text {
+                source,
+                register,
+                normalize,
+            },
+        ] {
+            let resolved = client.resolve("t", Part::Value, SubjectName::Topic, selector).await;
+            assert_eq!(resolved.is_ok(), is_writable, "{rule}");
+            assert!(resolved.err().is_none_or(|error| error.to_string().contains("the rule \"hide\"")));
+        }
+        assert_eq!(client.schema_to_write(SchemaId::Id(7), "").await.is_ok(), is_writable);
+        assert!(client.latest("t", Part::Value).await.is_ok() && client.schema(SchemaId::Id(7)).await.is_ok());
+    }
+}

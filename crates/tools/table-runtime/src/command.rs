@@ -138,6 +138,7 @@ async fn run_once(table: &Table, report: &mut Report) -> Result<()> {
         let end = session::run(table, Mode::Once, &CancellationToken::new()).await;
         describe::add_counts(table, report);
         if table.status.lock().commits > commits {
+            Box::pin(crate::group::publish_once(table)).await;
             retries = table.retries(false);
         }
         match end {

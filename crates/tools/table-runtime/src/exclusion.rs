@@ -1,7 +1,7 @@
 //! Checks `exclude.fields` against a table and its other settings, and warns where it does not do what the user may expect.
 //!
 //! An Avro alias counts as a field's name. Lists, maps and unions add nothing to a path, so in JSON text `a.b` removes every `b` below `a`.
-//! Inside Protobuf's `Any`, a field has its `json_name`. Excluding `kafka_key` also excludes Debezium's headers with the old and new key.
+//! A Protobuf field also goes by its `json_name`. Excluding `kafka_key` also excludes Debezium's headers with the old and new key.
 
 use std::sync::Once;
 

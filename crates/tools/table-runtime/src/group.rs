@@ -1,13 +1,14 @@
 //! A table's consumer group. The member that is assigned partition 0 writes the whole table, and publishes its offsets and errors.
 //!
-//! The group only avoids wasted work and shows the lag. No writer starts from its offsets, and two owners at once do no harm.
+//! The group avoids wasted work, shows the lag, and remembers that the table has existed. No writer starts from its offsets, and two owners at once do no harm.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dohle_client::config::OffsetReset;
 use dohle_client::consumer::{FetchLimits, OffsetAndMetadata, Offsets, RebalanceListener, StartAt};
-use dohle_client::{Consumer, TopicPartition};
+use dohle_client::{Admin, ClientError, Consumer, TopicPartition};
+use dohle_protocol::ErrorCode;
 use dohle_service::clock::now_ms;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -43,11 +44,7 @@ pub(crate) async fn run(table: Arc<Table>, ownership: Ownership, leave: Cancella
     let mut backoff = BACKOFF;
     let mut last_warning = String::new();
     while !leave.is_cancelled() {
-        let mut config = table.process.settings.consumer.clone();
-        config.offset_reset = OffsetReset::Latest;
-        config.group.as_mut().expect("group.id has a default").id = table.group_id();
-        let mut member = Consumer::new(Arc::clone(&table.cluster), config);
-        member.limit_fetches(NO_FETCHES);
+        let mut member = new_consumer(&table);
         member.set_listener(Listener(ownership.clone()));
         if let Some(Err(error)) = leave.run_until_cancelled(Box::pin(take_part(&table, &mut member))).await {
             let message = format!("group {}: {error}", table.group_id());
@@ -64,6 +61,15 @@ pub(crate) async fn run(table: Arc<Table>, ownership: Ownership, leave: Cancella
         let _ = Box::pin(member.close(LEAVE_TIMEOUT)).await;
         backoff.wait(&leave).await;
     }
+}
+
+fn new_consumer(table: &Table) -> Consumer {
+    let mut config = table.process.settings.consumer.clone();
+    config.offset_reset = OffsetReset::Latest;
+    config.group.as_mut().expect("group.id has a default").id = table.group_id();
+    let mut consumer = Consumer::new(Arc::clone(&table.cluster), config);
+    consumer.limit_fetches(NO_FETCHES);
+    consumer
 }
 
 async fn take_part(table: &Table, member: &mut Consumer) -> Result<()> {
@@ -103,6 +109,36 @@ async fn publish(table: &Table, member: &mut Consumer, published: &mut Offsets) 
         *published = offsets;
     }
     Ok(())
+}
+
+/// How far the table had come, by partition, as far as this process or the group knows. Empty for a new table.
+pub(crate) async fn reached_offsets(table: &Table) -> Result<Vec<i64>> {
+    if let Some(checkpoint) = &table.status.lock().checkpoint {
+        return Ok(checkpoint.positions.iter().map(|position| position.next).collect());
+    }
+    let groups = [table.group_id()];
+    let listed = Admin::new(Arc::clone(&table.cluster)).list_group_offsets(&groups).await;
+    match listed.and_then(|mut all| all.remove(&groups[0]).transpose()) {
+        // `--once` needs no permission for the group.
+        Err(ClientError::Refused {
+            code: ErrorCode::GroupAuthorizationFailed,
+            ..
+        }) => Ok(Vec::new()),
+        offsets => {
+            let of_topic = offsets?
+                .into_iter()
+                .flatten()
+                .filter(|(partition, _)| partition.topic == table.settings.topic);
+            Ok(of_topic.map(|(_, committed)| committed.offset).collect())
+        }
+    }
+}
+
+/// Commits the table's offsets without joining the group. That fails while the group has a member, which commits them itself.
+pub(crate) async fn publish_once(table: &Table) {
+    let mut consumer = new_consumer(table);
+    consumer.assign([(TopicPartition::new(Arc::clone(&table.settings.topic), 0), StartAt::Latest)]);
+    let _ = tokio::time::timeout(LEAVE_TIMEOUT, publish(table, &mut consumer, &mut Offsets::new())).await;
 }
 
 /// Keeps the lag up to date, also while the writer waits.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use dohle_client::ConsumerRecord;
-use dohle_registry_client::{DecodeError, Decoder, Part, Selector, SubjectName};
+use dohle_registry_client::{DecodeError, Decoder, Part};
 use dohle_schema::framing::{self, KEY_HEADER, SchemaId};
 use dohle_schema::{JsonStyle, Schema, SchemaType};
 use dohle_table::{TableSchema, Value};
@@ -109,7 +109,7 @@ async fn has_key_subject(table: &Table) -> Result<bool> {
     let registry = table.process.settings.registry.as_ref();
     let registry = registry.expect("the settings have a registry if a table needs one");
     let topic = &table.settings.topic;
-    match Box::pin(registry.resolve(topic, Part::Key, SubjectName::Topic, Selector::Latest)).await {
+    match Box::pin(registry.latest(topic, Part::Key)).await {
         Err(error) if error.is_transient() => Err(Error::Unavailable(format!("cannot look for the subject {topic}-key: {error}"))),
         found => Ok(found.is_ok()),
     }

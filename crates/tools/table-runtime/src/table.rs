@@ -3,7 +3,7 @@
 use std::sync::{Arc, Once};
 
 use dohle_client::Cluster;
-use dohle_registry_client::{Part, Selector, SubjectName};
+use dohle_registry_client::Part;
 use dohle_table::{Checkpoint, Conflict, PartitionBy, PartitionSpec, Recorded, TableMetadata, TableSchema, Transform, fingerprint};
 use parking_lot::Mutex;
 use uuid::Uuid;
@@ -130,12 +130,9 @@ impl Table {
             self.review(&version.metadata);
             return Box::pin(crate::folder::claim(self, version)).await;
         }
-        if self.status.lock().checkpoint.take().is_some() {
-            self.warn(
-                "the table was dropped or renamed. It is created again, with the records that the topic still has. To go on with a \
-                 renamed table instead, give its new name in the setting table.NAME.topic",
-            );
-        }
+        let reached = Box::pin(crate::group::reached_offsets(self)).await?;
+        dohle_table::may_create(&reached, &self.settings.resolutions).map_err(|conflict| self.stopped_by(&conflict))?;
+        self.status.lock().checkpoint = None;
         let schema = Box::pin(self.first_schema()).await?;
         self.catalog().create(self.name(), &schema, &self.spec(&schema)?).await?;
         let created = self.load().await?;
@@ -221,10 +218,10 @@ impl Table {
             (ValueFormat::Fixed(source), _) if !self.excludes_fields() || self.spec(&schema).is_err() => source.shape(None),
             (ValueFormat::Registry, Some(registry)) if self.spec(&schema).is_err() => {
                 let topic = &self.settings.topic;
-                let latest = registry.resolve(topic, Part::Value, SubjectName::Topic, Selector::Latest).await;
+                let latest = registry.latest(topic, Part::Value).await;
                 let latest =
                     latest.map_err(|error| Error::Unavailable(format!("partition.by needs the subject {topic}-value: {error}")))?;
-                latest.schema.shape(None)
+                latest.shape(None)
             }
             (ValueFormat::ConnectJson, _) if self.spec(&schema).is_err() => Ok(first_connect_shape(self).await?),
             _ => return Ok(schema),

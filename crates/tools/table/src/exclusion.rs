@@ -8,11 +8,13 @@ mod json_text;
 mod tests;
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use dohle_protocol::record::Header;
-use dohle_schema::DataError;
 use dohle_schema::typed::{Member, Shape, Value};
+use dohle_schema::{DataError, Schema};
 use dohle_text::nearest::nearest;
 
 use crate::types::{Field, TableSchema, Type};
@@ -62,8 +64,22 @@ pub(crate) struct Cut {
     pub found: NameSet,
     /// Whether values can have fields that the shape does not name.
     is_open: bool,
-    /// The present names of the members that were found by an alias, which JSON text lacks, and the `json_name` of excluded ones.
+    /// The present names of the members that were found by an alias, which JSON text lacks.
     renamed: Vec<String>,
+    /// The names of Protobuf fields by their keys in JSON text. An `Any` can hold messages that the shape does not have.
+    declared_names: BTreeMap<String, Vec<String>>,
+    schema: Option<Arc<Schema>>,
+}
+
+impl Cut {
+    /// Adds what only the schema knows of JSON text.
+    pub(crate) fn with_schema(mut self, schema: Option<&Arc<Schema>>) -> Cut {
+        for (key, name) in schema.iter().flat_map(|schema| schema.renamed_fields()) {
+            self.declared_names.entry(key.to_owned()).or_default().push(name.to_owned());
+        }
+        self.schema = schema.cloned();
+        self
+    }
 }
 
 impl FromStr for Exclusion {
@@ -131,6 +147,8 @@ impl Exclusion {
             found: 0,
             is_open: false,
             renamed: Vec::new(),
+            declared_names: BTreeMap::new(),
+            schema: None,
         };
         cut.shape = self.cut_below(shape, &mut Vec::new(), &mut cut);
         cut
@@ -150,7 +168,6 @@ impl Exclusion {
                     if found != 0 {
                         copy.shape = Shape::Null;
                         cut.renamed.extend(member.aliases.first().map(|_| member.name.clone()));
-                        cut.renamed.extend(member.json_name.clone());
                     }
                     path.pop();
                 }
@@ -166,7 +183,7 @@ impl Exclusion {
     pub(crate) fn remove(&self, cut: &Cut, value: &mut Value<'_>) -> Result<NameSet, DataError> {
         let mut search = Search {
             exclusion: self,
-            renamed: &cut.renamed,
+            cut,
             path: Vec::new(),
             found: cut.found,
         };
@@ -286,7 +303,7 @@ impl<'a> Step<'a> {
 /// A walk through the values of one record.
 struct Search<'a> {
     exclusion: &'a Exclusion,
-    renamed: &'a [String],
+    cut: &'a Cut,
     path: Vec<Step<'a>>,
     found: NameSet,
 }
@@ -294,7 +311,7 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     /// Adds a step to the path, and returns whether it leads to an excluded field.
     fn enter(&mut self, step: Step<'a>) -> bool {
-        let is_renamed = step.kind == StepKind::Respelt && self.renamed.iter().any(|name| step.is_called(name));
+        let is_renamed = step.kind == StepKind::Respelt && self.cut.renamed.iter().any(|name| step.is_called(name));
         self.path.push(step);
         let found = self.exclusion.matching(&self.path);
         self.found |= found;

@@ -54,7 +54,7 @@ pub use metadata::{Snapshot, TableMetadata};
 pub use own_file::{OwnFile, file_name};
 pub use partition::{PartitionBy, PartitionField, PartitionSpec, Transform};
 pub use properties::MetricsModes;
-pub use resume::{Conflict, LogState, Resumed, fingerprint, resume};
+pub use resume::{Conflict, LogState, Resumed, fingerprint, may_create, resume};
 pub use retention::{Age, age};
 pub use types::{Field, TableSchema, Type};
 pub use update::{PREVIOUS_VERSIONS_MAX, Update};

@@ -63,7 +63,7 @@ impl Conflict {
         for (resolution, effect) in &self.choices {
             let _ = write!(text, " To {effect}, set {key}={resolution}:{:08x}.", self.id);
         }
-        text + " To start over, drop the table or write to another one."
+        text + " To start over, write to another table."
     }
 
     fn settle(self, resolutions: &[String]) -> Result<&'static str, Conflict> {
@@ -143,6 +143,22 @@ impl Checkpoint {
             .filter(|index| logs[*index].is_truncated(&self.positions[*index]))
             .collect()
     }
+}
+
+/// Whether a missing table may be created. `reached` are the offsets that a table of its name has had.
+pub fn may_create(reached: &[i64], resolutions: &[String]) -> Result<(), Conflict> {
+    if reached.iter().all(|offset| *offset <= 0) {
+        return Ok(());
+    }
+    let conflict = Conflict {
+        problem: "the table was dropped or renamed. To go on with a renamed one, give its new name in table.NAME.topic".to_owned(),
+        id: fingerprint(&format!("{reached:?}")),
+        choices: vec![(
+            REREAD,
+            "create it again with all records of the topic, also those whose rows were erased",
+        )],
+    };
+    conflict.settle(resolutions).map(drop)
 }
 
 /// Compares a table's checkpoint with the topic, which has one of `logs` for each partition.

@@ -136,7 +136,7 @@ impl Plan {
                 .as_ref()
                 .ok()
                 .filter(|_| exclusion.has_fields())
-                .map(|shape| exclusion.cut(shape)),
+                .map(|shape| exclusion.cut(shape).with_schema(schema.as_ref())),
             shape,
             type_name,
             bindings: OnceLock::new(),

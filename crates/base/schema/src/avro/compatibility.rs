@@ -1,4 +1,5 @@
-//! Whether a reader's schema resolves against a writer's, by the rules of Java's `SchemaCompatibility`.
+//! Whether a reader's schema resolves against a writer's, by the rules of Java's `SchemaCompatibility`, and reads each value
+//! as it was written.
 //!
 //! Each pair of types is compared once and keeps its findings. Messages are made afterwards, for the pairs that decided the verdict.
 
@@ -30,8 +31,8 @@ enum Finding<'a> {
     MissingBranch,
     MissingDefault(&'a Field),
     AmbiguousField(&'a Field),
-    /// Compatible, but the numbers mean something else.
-    OtherUnit(Logical, Logical),
+    /// The types resolve, so a union takes this branch, but values change.
+    AlteredValues,
 }
 
 #[derive(Clone, Copy)]
@@ -108,11 +109,8 @@ impl<'a> Comparer<'a> {
             (Kind::Fixed(a), Kind::Fixed(b)) if a != b => outcome.refuse(Finding::OtherSize(*a, *b)),
             _ => {}
         }
-        if let (Some(a), Some(b)) = (reader.logical, writer.logical)
-            && outcome.compatible
-            && !a.has_unit_of(b)
-        {
-            outcome.findings.push(Finding::OtherUnit(a, b));
+        if outcome.compatible && alters_values(reader, writer) {
+            outcome.findings.push(Finding::AlteredValues);
         }
         Ok(())
     }
@@ -129,8 +127,11 @@ impl<'a> Comparer<'a> {
 
     fn any_branch(&mut self, branches: &[TypeId], written: TypeId, depth: usize, outcome: &mut Outcome<'a>) -> Result<(), Exhausted> {
         let mut nearest = None;
-        for &branch in branches {
-            self.budget.spend(1)?;
+        // As in Java, a branch of the writer's own type comes before a promotion.
+        let is_own = |branch: &&TypeId| discriminant(&self.reader[**branch].kind) == discriminant(&self.writer[written].kind);
+        let (own, others): (Vec<TypeId>, Vec<TypeId>) = branches.iter().partition(is_own);
+        self.budget.spend(branches.len())?;
+        for branch in own.into_iter().chain(others) {
             let (reader, writer) = (&self.reader[branch], &self.writer[written]);
             if !kinds_match(reader, writer) || !self.names_match(reader, writer)? {
                 continue;
@@ -182,17 +183,12 @@ impl<'a> Comparer<'a> {
         while let Some((pair, path)) = queue.pop_front() {
             let Some(outcome) = self.outcomes.remove(&pair) else { continue };
             for finding in outcome.findings {
-                let list = match finding {
-                    Finding::Inner(step, inner) => {
-                        queue.push_back((inner, step.after(&path)));
-                        continue;
-                    }
-                    Finding::OtherUnit(..) => &mut comparison.warnings,
-                    _ if compatible => continue,
-                    _ => &mut comparison.incompatibilities,
-                };
-                if list.len() < MESSAGES_MAX {
-                    list.push(finding.message(&path, &self.reader[pair.0], &self.writer[pair.1]));
+                let counts = !compatible || matches!(finding, Finding::AlteredValues);
+                if let Finding::Inner(step, inner) = finding {
+                    queue.push_back((inner, step.after(&path)));
+                } else if counts && comparison.incompatibilities.len() < MESSAGES_MAX {
+                    let message = finding.message(&path, &self.reader[pair.0], &self.writer[pair.1]);
+                    comparison.incompatibilities.push(message);
                 }
             }
         }
@@ -205,6 +201,16 @@ fn kinds_match(reader: &Type, writer: &Type) -> bool {
         (Kind::Long, Kind::Int) | (Kind::Float, Kind::Int | Kind::Long) | (Kind::Double, Kind::Int | Kind::Long | Kind::Float) => true,
         (Kind::String, Kind::Bytes) | (Kind::Bytes, Kind::String) => true,
         (reader, writer) => discriminant(reader) == discriminant(writer),
+    }
+}
+
+/// Avro converts no logical types, and some of its promotions round. A plain number may become a time, and a time a plain number.
+fn alters_values(reader: &Type, writer: &Type) -> bool {
+    match (reader.logical, writer.logical, &reader.kind, &writer.kind) {
+        (Some(read), Some(written), ..) => !read.holds(written),
+        (Some(Logical::Decimal { .. }), ..) | (_, Some(Logical::Decimal { .. }), ..) => true,
+        (.., Kind::Float, Kind::Int | Kind::Long) | (.., Kind::Double, Kind::Long) | (.., Kind::String, Kind::Bytes) => true,
+        _ => false,
     }
 }
 
@@ -269,10 +275,13 @@ impl Finding<'_> {
             Self::AmbiguousField(_) => {
                 format!("{location}: the reader's name and aliases match the writer's fields more than once: remove an alias")
             }
-            Self::OtherUnit(read, written) => format!(
-                "{location}: the writer's {written} is read as {read}. Avro allows this but does not convert, so the values will be \
-                 wrong: keep the logical type, or add a new field"
-            ),
+            Self::AlteredValues => {
+                let [read, written] = [reader, writer].map(|ty| ty.logical.map_or_else(|| ty.describe(), |logical| logical.to_string()));
+                format!(
+                    "{location}: the writer's {written} is read as {read}, which changes or cannot hold some values: keep the type, or \
+                     add a new field with a default"
+                )
+            }
         }
     }
 }

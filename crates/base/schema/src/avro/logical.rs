@@ -53,11 +53,17 @@ impl Logical {
         })
     }
 
-    /// Whether the same stored number means the same in both.
-    pub(super) fn has_unit_of(self, other: Self) -> bool {
-        match (self, other) {
-            (Self::Decimal { scale, .. }, Self::Decimal { scale: other, .. }) => scale == other,
-            _ => self == other,
+    /// Whether each stored number of `written` is valid in this type, and means the same.
+    pub(super) fn holds(self, written: Self) -> bool {
+        match (self, written) {
+            (
+                Self::Decimal { precision, scale },
+                Self::Decimal {
+                    precision: digits,
+                    scale: places,
+                },
+            ) => scale == places && precision >= digits,
+            _ => self == written,
         }
     }
 

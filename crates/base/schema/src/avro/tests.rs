@@ -121,17 +121,36 @@ fn case_12_a_stored_schema_with_a_wrong_default_loads_and_gets_a_successor() {
 }
 
 #[test]
-fn case_21_another_scale_is_compatible_with_a_warning() {
-    let amount = |scale: u8| {
-        let decimal = format!(r#"{{"type":"bytes","logicalType":"decimal","precision":9,"scale":{scale}}}"#);
-        record("R", &format!(r#"{{"name":"amount","type":["null",{decimal}]}}"#))
+fn case_21_a_change_that_alters_values_is_incompatible() {
+    let logical = |base: &str, name: &str| format!(r#"{{"type":"{base}","logicalType":"{name}"}}"#);
+    let decimal =
+        |precision: u8, scale: u8| format!(r#"{{"type":"bytes","logicalType":"decimal","precision":{precision},"scale":{scale}}}"#);
+    let plain = |name: &str| format!(r#""{name}""#);
+    let found = |new: &str, old: &str| {
+        let [new, old] = [new, old].map(|ty| record("R", &format!(r#"{{"name":"amount","type":["null",{ty}]}}"#)));
+        compare(&new, &old).incompatibilities
     };
-    let comparison = compare(&amount(3), &amount(2));
-    assert!(comparison.incompatibilities.is_empty());
     assert_has(
-        &comparison.warnings[0],
+        &found(&decimal(9, 3), &decimal(9, 2))[0],
         "field 'amount': the writer's decimal of precision 9 and scale 2 is read as",
     );
+    for (new, old, is_compatible) in [
+        (decimal(12, 2), decimal(9, 2), true),
+        (decimal(8, 2), decimal(9, 2), false),
+        (plain("bytes"), decimal(9, 2), false),
+        (decimal(9, 2), plain("string"), false),
+        (logical("long", "timestamp-micros"), logical("long", "timestamp-millis"), false),
+        (logical("long", "timestamp-millis"), logical("int", "date"), false),
+        (logical("long", "timestamp-millis"), plain("long"), true),
+        (plain("double"), plain("int"), true),
+        (plain("double"), plain("long"), false),
+        (plain("float"), plain("int"), false),
+        (plain("bytes"), plain("string"), true),
+        (plain("string"), plain("bytes"), false),
+        (r#""double","long""#.to_owned(), plain("long"), true),
+    ] {
+        assert_eq!(found(&new, &old).is_empty(), is_compatible, "{old} to {new}");
+    }
 }
 
 #[test]
@@ -268,8 +287,10 @@ fn java_agrees() {
         let (Ok(old), Ok(new)) = (old, new) else { continue };
         for (key, reader, writer) in [("backward", &new, &old), ("forward", &old, &new)] {
             let messages = reader.can_read(writer, Policy::Strict).incompatibilities;
+            // Java also allows changes that alter values.
+            let is_alteration = |message: &String| message.contains("changes or cannot hold some values");
             assert_eq!(
-                Some(messages.is_empty()),
+                Some(messages.iter().all(is_alteration)),
                 case.get(key).unwrap().as_bool(),
                 "{key}: {messages:?} {line}"
             );

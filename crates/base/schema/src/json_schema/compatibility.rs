@@ -3,6 +3,7 @@
 //! This file takes references, `allOf`, `anyOf` and `oneOf` apart; [`keywords`] compares what is left.
 
 mod keywords;
+mod overlaps;
 mod unevaluated;
 
 use super::alternatives::constant;
@@ -67,17 +68,21 @@ struct Comparer<'a> {
     passed: Vec<Pair>,
     budget: Budget,
     depth: usize,
+    /// Looks for [`overlaps`] with a budget of its own, until that is spent.
+    prover: Option<Box<Comparer<'a>>>,
 }
 
 pub(super) fn compare(reader: &Graph, writer: &Graph, policy: Policy) -> Comparison {
-    let mut comparer = Comparer {
+    let new = |policy, prover| Comparer {
         graphs: [reader, writer],
         policy,
         states: BTreeMap::new(),
         passed: Vec::new(),
         budget: Budget::new(SCHEMA_STEPS_MAX, JSON_COMPARISON_DEPTH_MAX),
         depth: 0,
+        prover,
     };
+    let mut comparer = new(policy, Some(Box::new(new(Policy::Strict, None))));
     let part = Part::Whole;
     let root = |graph: usize, id: NodeId| View { graph, id, part };
     let pair = (root(0, reader.root), root(1, writer.root));
@@ -181,7 +186,11 @@ impl<'a> Comparer<'a> {
                 ..writer.at(ANYTHING)
             });
         }
+        let is_whole = reader.part == Part::Whole;
         for (position, reader) in self.conditions(reader)?.into_iter().enumerate() {
+            if is_whole && reader.part == Part::OneOf {
+                findings.extend(self.new_overlap((reader, writer), &written));
+            }
             match written[..] {
                 [only] => self.one_condition((reader, only), findings)?,
                 _ => self.any_condition((reader, writer), &written, position, findings)?,

@@ -245,6 +245,34 @@ fn each_keyword_may_loosen_and_not_tighten() {
 }
 
 #[test]
+fn an_alternative_may_be_added_unless_it_overlaps() {
+    let one_of = |alternatives: &[&str]| format!(r#"{{"properties":{{"a":{{"oneOf":[{}]}}}}}}"#, alternatives.join(","));
+    let [integer, number, text] = [r#"{"type":"integer"}"#, r#"{"type":"number"}"#, r#"{"type":"string"}"#];
+    let tagged = |tag: &str| format!(r#"{{"type":"object","properties":{{"kind":{{"const":"{tag}"}}}},"required":["kind"]}}"#);
+    for (old, added, counterexample) in [
+        (integer, number, Some("1")),
+        (number, integer, Some("1")),
+        (r#"{"enum":[1,2]}"#, r#"{"enum":[2,3]}"#, Some("2")),
+        (r#"{"const":1}"#, r#"{"minimum":0}"#, Some("1")),
+        (&*tagged("a"), r#"{"type":"object"}"#, Some(r#"{"kind":"a"}"#)),
+        (&*tagged("a"), &*tagged("b"), None),
+        (integer, r#"{"type":"null"}"#, None),
+        (integer, "false", None),
+    ] {
+        let (old, new) = (one_of(&[old, text]), one_of(&[added, old, text]));
+        let found = messages(&new, &old, Policy::Lenient);
+        assert_eq!(found.is_empty(), counterexample.is_none(), "{new}");
+        if let Some(value) = counterexample.map(|value| format!(r#"{{"a":{value}}}"#)) {
+            assert!(parse(&old).validate(value.as_bytes()).is_ok() && parse(&new).validate(value.as_bytes()).is_err());
+            assert_has(&found[0], "property 'a': more than one alternative");
+        }
+        assert_eq!(messages(&new, &new, Policy::Strict), [""; 0]);
+    }
+    let both = format!(r#"{{"oneOf":[{integer},{number}]}}"#);
+    assert_has(&messages(&both, integer, Policy::Strict)[0], "more than one alternative");
+}
+
+#[test]
 fn a_newly_required_property_needs_a_default() {
     let old = r#"{"properties":{"a":{}}}"#;
     assert!(messages(r#"{"properties":{"a":{"default":1}},"required":["a"]}"#, old, Policy::Strict).is_empty());

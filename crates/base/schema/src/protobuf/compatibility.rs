@@ -103,12 +103,6 @@ impl<'a> Comparer<'a> {
         }
     }
 
-    fn warn(&mut self, message: String) {
-        if self.result.warnings.len() < PROTOBUF_FINDINGS_MAX {
-            self.result.warnings.push(message);
-        }
-    }
-
     fn enqueue(&mut self, read_as: &str, name: &str) {
         if let Some(message) = self.writer.messages.get(name).filter(|message| !message.map_entry)
             && self.seen.insert((read_as.to_owned(), &message.name))
@@ -178,8 +172,8 @@ impl<'a> Comparer<'a> {
             return self.refuse(format!("{}: {NEW_NUMBER}", types()));
         }
         if pairs.iter().any(|(new, old)| narrows(&new.ty, &old.ty)) {
-            self.warn(format!(
-                "{}, so some values cannot be read as they were written: if they occur, {NEW_NUMBER}",
+            self.refuse(format!(
+                "{}, so some values cannot be read as they were written: {NEW_NUMBER}",
                 types()
             ));
         }
@@ -192,7 +186,7 @@ impl<'a> Comparer<'a> {
                 "{location} is {new} for the reader and {old} for the writer: keep the label, or add a field with a new number"
             ));
         } else if wrote.repeated() && !reads.repeated() {
-            self.warn(format!(
+            self.refuse(format!(
                 "{location} is repeated only for the writer, so the reader loses values: keep it repeated"
             ));
         }

@@ -73,11 +73,7 @@ fn message_shape(pool: &Pool, ty: &MessageType, enclosing: &[&str], budget: &mut
             None if field.repeated() => Shape::List(Box::new(inner(field)?)),
             None => value_shape(pool, field, &in_struct, budget)?,
         };
-        let is_respelt = field.json_name.eq_ignore_ascii_case(&field.name.replace('_', ""));
-        members.push(Member {
-            json_name: (!is_respelt && field.json_name != field.name).then(|| field.json_name.clone()),
-            ..Member::new(field.name.trim_matches(['[', ']']), shape)
-        });
+        members.push(Member::new(field.name.trim_matches(['[', ']']), shape));
     }
     Ok(Shape::of_members(members).with_conversion(match name {
         ".google.type.Date" => Some(Conversion::DateFields),

@@ -30,20 +30,19 @@ pub(crate) fn test(call: &Call<'_>) -> Outcome {
         .deleted_reference
         .clone()
         .map_or_else(|| flaws::admit(call, &candidate), Err);
-    let comparison = match parsed {
+    let (comparison, warnings) = match parsed {
         Ok((schema, warnings)) => {
             let mut comparison = completed(compare(call, &candidate, &schema, &versions))?;
-            comparison.warnings.extend(warnings);
             let violations = reserved::violations(&candidate, &schema, &candidate.inherited_contract());
             comparison.incompatibilities.extend(violations);
-            comparison
+            (comparison, warnings)
         }
-        Err(error) if is_verbose && error.code != ApiError::TOO_LARGE => refusal(error.message),
+        Err(error) if is_verbose && error.code != ApiError::TOO_LARGE => (refusal(error.message), Vec::new()),
         Err(error) => return Err(error),
     };
     let mut response = json!({"is_compatible": comparison.incompatibilities.is_empty()});
     if is_verbose {
-        let warnings = comparison.warnings.iter().map(|warning| format!("Warning: {warning}"));
+        let warnings = warnings.iter().map(|warning| format!("Warning: {warning}"));
         response["messages"] = comparison.incompatibilities.iter().cloned().chain(warnings).collect();
     }
     respond(&response)
@@ -64,7 +63,7 @@ pub(super) fn enforce(call: &Call<'_>, candidate: &Candidate, schema: &Schema, c
     }
     let comparison = completed(comparison)?;
     if comparison.incompatibilities.is_empty() {
-        return Ok(comparison.warnings);
+        return Ok(Vec::new());
     }
     let message = format!(
         "Schema being registered is incompatible with an earlier schema for subject \"{}\", whose compatibility level is {}. {}",
@@ -118,12 +117,6 @@ fn compare(call: &Call<'_>, candidate: &Candidate, new: &Schema, versions: &[(i3
             let messages = found.incompatibilities.into_iter();
             all.incompatibilities
                 .extend(messages.map(|message| format!("{direction}: {message}")));
-            all.warnings.extend(
-                found
-                    .warnings
-                    .into_iter()
-                    .map(|message| format!("compared with version {number}: {message}")),
-            );
         };
         if level.is_backward() {
             add(
@@ -137,7 +130,6 @@ fn compare(call: &Call<'_>, candidate: &Candidate, new: &Schema, versions: &[(i3
                 old.can_read(new, policy),
             );
         }
-        all.warnings.truncate(MESSAGES_MAX);
         if !all.incompatibilities.is_empty() {
             break;
         }

@@ -122,6 +122,7 @@ fn evaluate(call: &Call<'_>, candidate: &Candidate) -> Result<(i32, Plan), ApiEr
     if wanted.is_some() || contract.version().is_some() {
         contract = contract.with_version(Some(number));
     }
+    tags::check_rules(call, candidate, &contract)?;
     warnings.extend(compatibility::enforce(call, candidate, &schema, &contract)?);
     let content = Arc::new(candidate.content(printed.unwrap_or_default(), contract));
     Ok((number, Plan::New { content, warnings }))

@@ -25,6 +25,10 @@ pub(crate) fn cluster(call: &Call<'_>) -> Outcome {
     respond(&json!({"id": "", "scope": {"path": [], "clusters": clusters}}))
 }
 
+pub(crate) fn deployment(_: &Call<'_>) -> Outcome {
+    respond(&json!({"attributes": []}))
+}
+
 pub(crate) fn version(call: &Call<'_>) -> Outcome {
     respond(&json!({"version": call.environment.version, "commitId": ""}))
 }

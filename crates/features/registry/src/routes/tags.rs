@@ -6,6 +6,8 @@ use serde_json::Value;
 use super::Call;
 use super::candidate::Candidate;
 use crate::content::Content;
+use crate::contract::Contract;
+use crate::error::ApiError;
 use crate::ignored::Ignored;
 use crate::state::latest;
 
@@ -36,6 +38,20 @@ pub(super) fn check_registration(call: &Call<'_>, candidate: &Candidate) {
     if propagates && previous().is_some_and(has_tags) && is_new() {
         call.ignore(Ignored::PropagateTags);
     }
+}
+
+/// Refuses a new version that would lack tags which the request asks for, if a rule goes by tags. It may be the one that encrypts a field.
+pub(super) fn check_rules(call: &Call<'_>, candidate: &Candidate, contract: &Contract) -> Result<(), ApiError> {
+    let ignored = call.request.ignored();
+    let count = |text: &str| text.matches("tags").count();
+    let loses_tags = latest(&candidate.versions, false).is_some_and(|(_, version)| count(&version.content.text) > count(&candidate.text));
+    let lacks_tags = ignored.contains(&Ignored::TagsToAdd) || ignored.contains(&Ignored::PropagateTags) && loses_tags;
+    if lacks_tags && contract.has_rule_for_tags() {
+        let message = "The subject's rules depend on tags, and schemaTagsToAdd and propagateSchemaTags are not supported. Write the tags \
+                       into the schema's text, or into metadata.tags.";
+        return Err(ApiError::new(ApiError::UNPROCESSABLE, message));
+    }
+    Ok(())
 }
 
 fn printed(candidate: &Candidate) -> Option<String> {

@@ -17,8 +17,9 @@ fn each_level_compares_in_its_directions_and_as_far_back_as_it_specifies() {
         "FULL",
         "FULL_TRANSITIVE",
     ];
+    let nullable = record("R", &json!([{"name": "a", "type": ["null", "long"]}]));
     let documented = record("R", &json!([{"name": "a", "type": "long", "doc": "d"}]));
-    for (new, accepted) in [(field("double"), "++-----"), (field("int"), "+--+---"), (documented, "++-+-+-")] {
+    for (new, accepted) in [(nullable, "++-----"), (field("int"), "+--+---"), (documented, "++-+-+-")] {
         for (level, wanted) in levels.into_iter().zip(accepted.chars()) {
             let mut node = Node::default();
             node.set_level("s", "NONE");
@@ -35,7 +36,7 @@ fn each_level_compares_in_its_directions_and_as_far_back_as_it_specifies() {
             );
             assert_eq!(
                 code(&node.register("s", &new)),
-                if wanted == '+' { 200 } else { 409 },
+                if wanted == '+' { 200 } else { 40901 },
                 "{level} {new}"
             );
             assert_eq!(node.registered("s", &field("string")), (1, 1));
@@ -56,7 +57,7 @@ fn tests_of_compatibility_with_what_is_missing_invalid_or_of_another_type() {
         code(&node.post("/compatibility/subjects/s/versions/1", &avro(&json!("Nothing")))),
         42201
     );
-    assert_error(&node.register("s", &json_schema(&json!({}))), 409, &["type AVRO", "NONE"]);
+    assert_error(&node.register("s", &json_schema(&json!({}))), 40901, &["type AVRO", "NONE"]);
 }
 
 #[test]
@@ -194,7 +195,7 @@ fn metadata_and_rules_belong_to_the_id_and_are_inherited_and_merged() {
     let rules = json!({"domainRules": [{"name": "r", "type": "CEL", "kind": "CONDITION", "mode": "WRITE", "expr": "true"}]});
     let ruled = node.register("s", &json!({"ruleSet": rules}));
     assert_eq!((&ruled["version"], &ruled["ruleSet"]), (&json!(3), &rules));
-    assert_eq!(code(&node.register("s", &avro(&json!("int")))), 409);
+    assert_eq!(code(&node.register("s", &avro(&json!("int")))), 40901);
     assert_eq!(node.registered("s", &with(avro(&json!("int")), "metadata", major("2"))).1, 4);
     assert_eq!(node.restarted().get("/subjects/s/metadata?key=major&value=1"), ruled);
 }

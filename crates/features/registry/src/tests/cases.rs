@@ -194,7 +194,7 @@ fn case_11_enums_and_aliases_are_checked_in_the_direction_of_the_level() {
     node.registered("e", &symbols(&["A"]));
     assert_error(
         &node.register("e", &symbols(&["A", "NEW"])),
-        409,
+        40901,
         &["FORWARD", "Version 1 cannot read", "NEW"],
     );
     node.set_level("e", "BACKWARD");
@@ -204,7 +204,7 @@ fn case_11_enums_and_aliases_are_checked_in_the_direction_of_the_level() {
         let field = json!({"name": "b", "type": "int", "aliases": ["a"]});
         avro(&json!({"type": "record", "name": "m.New", "aliases": [alias], "fields": [field]}))
     };
-    assert_eq!(code(&node.register("r", &renamed("Old"))), 409);
+    assert_eq!(code(&node.register("r", &renamed("Old"))), 40901);
     assert_eq!(node.registered("r", &renamed("n.Old")).1, 2);
 }
 
@@ -224,12 +224,12 @@ fn case_13_a_renamed_oneof_does_not_hide_a_change_of_type() {
     node.registered("s", &protobuf("message A { oneof old { int32 amount = 1; } }"));
     assert_error(
         &node.register("s", &protobuf("message A { oneof new { string amount = 1; } }")),
-        409,
+        40901,
         &["amount"],
     );
     assert_eq!(
         code(&node.register("s", &protobuf("package p; message A { oneof old { int32 amount = 1; } }"))),
-        409
+        40901
     );
 }
 
@@ -255,25 +255,26 @@ fn case_15_the_message_about_an_open_object_reports_what_to_do() {
     let object = |properties| json_schema(&json!({"type": "object", "properties": properties}));
     node.registered("s", &object(json!({})));
     let grown = object(json!({"email": {"type": "string"}}));
-    assert_error(&node.register("s", &grown), 409, &["email", "additionalProperties", "LENIENT"]);
+    assert_error(&node.register("s", &grown), 40901, &["email", "additionalProperties", "LENIENT"]);
     node.put("/config/s", &json!({"compatibilityPolicy": "LENIENT"}));
     assert_eq!(node.registered("s", &grown).1, 2);
 }
 
 #[test]
-fn case_21_a_changed_decimal_scale_passes_with_a_warning() {
+fn case_21_a_changed_decimal_scale_needs_force_or_an_import() {
     let mut node = Node::default();
     let decimal = |scale| json!({"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": scale});
     let priced = |scale| record("R", &json!([{"name": "price", "type": decimal(scale)}]));
     node.registered("s", &priced(2));
-    let tested = node.post("/compatibility/subjects/s/versions/latest?verbose=true", &priced(3));
-    assert!(
-        tested["is_compatible"] == true && tested["messages"][0].as_str().unwrap().contains("scale"),
-        "{tested}"
-    );
-    let decision = node.decide(&Unrestricted, "POST", "/subjects/s/versions", &priced(3)).unwrap();
-    assert!(
-        decision.records.len() == 1 && decision.warnings[0].contains("price"),
-        "{decision:?}"
-    );
+    let tested = node.post("/compatibility/subjects/s/versions/latest", &priced(3));
+    assert_eq!(tested["is_compatible"], false);
+    assert_error(&node.register("s", &priced(3)), 40901, &["price", "scale 2"]);
+    assert_eq!(node.post("/subjects/s/versions?force=true", &priced(3))["version"], 2);
+    assert_eq!((node.registered("s", &priced(2)).1, node.registered("s", &priced(3)).1), (1, 2));
+    node.put("/mode/imported", &json!({"mode": "IMPORT"}));
+    for scale in [4, 5] {
+        let mut body = priced(scale);
+        body["id"] = json!(10 + scale);
+        assert_eq!(node.registered("imported", &body).0, 10 + scale);
+    }
 }

@@ -84,7 +84,7 @@ fn an_imported_message_may_move_to_another_package() {
         code(&node.register("s", &referring(order, &[("m.proto", package, 1)])))
     };
     assert_eq!([register("a.beta", "Money", "int64"), register("b", "Money", "int64")], [200, 200]);
-    assert_eq!([register("c", "Money", "string"), register("d", "Cash", "int64")], [409, 409]);
+    assert_eq!([register("c", "Money", "string"), register("d", "Cash", "int64")], [40901, 40901]);
 }
 
 #[test]

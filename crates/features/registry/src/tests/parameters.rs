@@ -26,7 +26,7 @@ fn force_registers_an_incompatible_schema_for_those_who_may_change_the_level() {
     let mut node = Node::default();
     let (forced, other) = ("/subjects/s/versions?force=true", avro(&json!("int")));
     node.registered("s", &numbered(1));
-    assert_eq!(code(&node.post("/subjects/s/versions?force=false", &other)), 409);
+    assert_eq!(code(&node.post("/subjects/s/versions?force=false", &other)), 40901);
     assert_eq!(node.call_as(&Writer, "POST", forced, &numbered(2))["version"], 2);
     assert_error(&node.call_as(&Writer, "POST", forced, &other), 40301, &["AlterConfigs"]);
     assert!(node.decide(&Unrestricted, "POST", forced, &other).unwrap().warnings[0].contains("force=true"));
@@ -50,9 +50,9 @@ fn validate_fields_protects_reserved_names_in_all_formats() {
         let settings = json!({"validateFields": true, "compatibility": "NONE"});
         assert_eq!(node.put("/config", &settings), settings);
         node.registered("s", &reserving(good, "b, c"));
-        assert_error(&node.register("s", bad), 409, &["field b is reserved"]);
+        assert_error(&node.register("s", bad), 40901, &["field b is reserved"]);
         assert_eq!(node.post("/compatibility/subjects/s/versions", bad)["is_compatible"], false);
-        assert_error(&node.register("s", &reserving(good, "b")), 409, &["reserves the field c"]);
+        assert_error(&node.register("s", &reserving(good, "b")), 40901, &["reserves the field c"]);
         node.registered("s", &reserving(good, "b,c,d"));
     }
 }
@@ -177,4 +177,24 @@ fn tags_and_formats_count_as_ignored_only_where_they_would_change_the_result() {
         assert_eq!(node.get(&asking), node.get(&plain));
     }
     assert_eq!(node.registered("plain", &adding).1, 2);
+}
+
+#[test]
+fn a_version_does_not_lose_the_tags_that_a_rule_needs() {
+    let mut node = Node::default();
+    node.set_level("s", "NONE");
+    let tagged = |name: &str| record("R", &json!([{"name": name, "type": "string", "confluent:tags": ["PII"]}]));
+    let rules = json!({"domainRules": [{"name": "hide", "type": "ENCRYPT", "tags": ["PII"]}]});
+    node.registered("s", &with(tagged("card"), "ruleSet", rules));
+    for (name, value) in [
+        ("propagateSchemaTags", json!(true)),
+        ("schemaTagsToAdd", json!([{"tags": ["PII"]}])),
+    ] {
+        assert_error(&node.register("s", &with(numbered(1), name, value)), 422, &[name]);
+    }
+    assert_eq!(
+        node.registered("s", &with(tagged("number"), "propagateSchemaTags", json!(true))).1,
+        2
+    );
+    assert_eq!(node.get("/v1/metadata/deployment"), json!({"attributes": []}));
 }

@@ -98,6 +98,7 @@ pub(super) fn refusal(error: &RegistryError) -> RestError {
         Some(401 | 403) => RestError::forbidden(error.to_string()),
         Some(404) => RestError::not_found(error.to_string()),
         Some(400 | 409 | 422) => RestError::unprocessable(error.to_string()),
+        None if error.is_invalid_schema() => RestError::unprocessable(error.to_string()),
         _ => RestError::unavailable(error.to_string()),
     }
 }

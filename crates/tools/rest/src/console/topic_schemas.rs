@@ -144,7 +144,7 @@ pub(super) async fn encode(caller: Caller, body: RequestBody) -> RestResult {
         )));
     }
     let schema = registry(&caller)?
-        .schema_in(SchemaId::Id(id), &subject)
+        .schema_to_write(SchemaId::Id(id), &subject)
         .await
         .map_err(|error| refusal(&error))?;
     let payload = bulk::run(text.len(), || schema.encode(&text, JsonStyle::Plain, message.as_deref()));

@@ -38,7 +38,7 @@ impl<'a> Copier<'a, '_> {
         if depth == JSON_TEXT_NESTING_MAX {
             return None;
         }
-        let first = self.copy.len();
+        let (first, mut is_packed) = (self.copy.len(), false);
         while !self.skip(close) {
             let start = self.copy.len();
             if start > first {
@@ -46,9 +46,11 @@ impl<'a> Copier<'a, '_> {
             }
             if token == "[" {
                 self.value(depth + 1)?;
-            } else if self.member(depth + 1)? {
+            } else if self.member(depth + 1)? || is_packed {
                 self.copy.truncate(start);
                 self.has_removed = true;
+            } else if start == first {
+                is_packed = self.is_unknown_any(&self.copy[start..]);
             }
             self.skip(",");
         }
@@ -61,10 +63,23 @@ impl<'a> Copier<'a, '_> {
         let name: String = serde_json::from_str(token).ok()?;
         self.skip(":").then_some(())?;
         self.copy.extend([token, ":"]);
-        let is_excluded = self.search.enter(Step::new(name, StepKind::Respelt));
+        let aliases = self.search.cut.declared_names.get(&name).map_or(&[][..], Vec::as_slice);
+        let step = Step::new(name, StepKind::Respelt);
+        let is_excluded = self.search.enter(Step { aliases, ..step });
         self.value(depth)?;
         self.search.path.pop();
         Some(is_excluded)
+    }
+
+    /// Whether an object with this first member is an `Any` whose bytes cannot be decoded. They may have an excluded field.
+    fn is_unknown_any(&self, member: &str) -> bool {
+        let url = member
+            .strip_prefix(r#""@type":"#)
+            .and_then(|url| serde_json::from_str::<String>(url).ok());
+        let is_unknown = url
+            .zip(self.search.cut.schema.as_ref())
+            .is_some_and(|(url, schema)| schema.lacks_packed_type(&url));
+        is_unknown && self.rest.starts_with(r#","value":"#)
     }
 
     fn skip(&mut self, sign: &str) -> bool {

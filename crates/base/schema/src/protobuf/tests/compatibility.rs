@@ -38,8 +38,9 @@ fn types_change_only_within_their_family() {
         .collect();
     for (old_family, old) in &schemas {
         for (new_family, new) in &schemas {
+            let is_narrowing = |message: &String| message.contains("some values cannot be read");
             assert_eq!(
-                new.can_read(old).incompatibilities.is_empty(),
+                new.can_read(old).incompatibilities.iter().all(is_narrowing),
                 old_family == new_family,
                 "{}{}",
                 old.text(),
@@ -137,15 +138,18 @@ fn case_13_a_renamed_oneof_another_package_and_a_new_required_field_are_refused(
 }
 
 #[test]
-fn allowed_changes_that_lose_data_get_a_warning() {
-    assert_eq!(compare("int32 a = 1; string b = 2;", "int64 a = 1; bytes b = 2;").warnings, [""; 0]);
+fn changes_that_lose_data_are_refused() {
+    assert_eq!(
+        compare("int32 a = 1; string b = 2;", "int64 a = 1; bytes b = 2;").incompatibilities,
+        [""; 0]
+    );
     for (old, new) in [
         ("int64 a = 1;", "int32 a = 1;"),
+        ("int32 a = 1;", "uint64 a = 1;"),
         ("bytes a = 1;", "string a = 1;"),
         ("repeated string a = 1;", "string a = 1;"),
     ] {
-        let comparison = compare(old, new);
-        assert_eq!((comparison.incompatibilities.len(), comparison.warnings.len()), (0, 1), "{old}");
+        assert_eq!(compare(old, new).incompatibilities.len(), 1, "{old}");
     }
 }
 

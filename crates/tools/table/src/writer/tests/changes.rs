@@ -137,6 +137,18 @@ fn a_protobuf_field_stays_out_under_its_json_name() {
 }
 
 #[test]
+fn a_protobuf_field_stays_out_of_an_any() {
+    let text = r#"syntax = "proto3"; import "google/protobuf/any.proto"; message R { google.protobuf.Any detail = 1; }
+                  message Person { string email = 1 [json_name = "mail"]; int32 age = 2; }"#;
+    let schema = parse(SchemaType::Protobuf, text);
+    let mut writer = excluding("email?");
+    writer.put(&schema, r#"{"detail":{"@type":"x/Person","mail":"a","age":7}}"#);
+    writer.put(&schema, r#"{"detail":{"@type":"x/Unknown","value":"CgFh"}}"#);
+    let expected = json!([{"detail": r#"{"@type":"x/Person","age":7}"#}, {"detail": r#"{"@type":"x/Unknown"}"#}]);
+    assert_eq!(writer.values(), expected);
+}
+
+#[test]
 fn a_misspelt_name_stops_the_writer_before_any_column_is_added() {
     let person = object(r#"{"email":{"type":"string"}}"#);
     let part = Some((&person, r#"{"email":"@"}"#));
