@@ -1,5 +1,9 @@
 //! Instances: how they are made, what they read, and what of it is committed.
 
+use std::cell::RefCell;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
 use super::{BINARY_FORMAT, JSON, Rest, TEXT};
 use serde_json::{Value, json};
 
@@ -230,6 +234,39 @@ fn a_client_that_hangs_up_while_it_waits_loses_nothing() {
         read.extend(values(&rest.read_all(&instance, JSON, 1)));
     }
     assert_eq!(read, [0, 1, 2, 3, 4]);
+}
+
+#[test]
+fn the_records_of_a_response_that_breaks_off_come_again() {
+    let rest = Rest::start(&[]);
+    rest.node.connect().create_topic("t", 16, &[]);
+    // Each character takes six bytes in JSON, so the sockets' buffers cannot hold a response.
+    let value = "\u{1}".repeat(800_000);
+    for partition in 0..16 {
+        let body = json!({"records": [{"value": value, "partition": partition}]});
+        assert_eq!(rest.produce("/topics/t", TEXT, &body.to_string()).status, 200);
+    }
+    let instance = rest.instance("g", "text", r#","fetch.min.bytes":4000000"#);
+    rest.post(&format!("{instance}/subscription"), r#"{"topics":["t"]}"#);
+    let mut stalled = TcpStream::connect(("127.0.0.1", rest.port)).unwrap();
+    write!(
+        stalled,
+        "GET {instance}/records?timeout=20000 HTTP/1.1\r\nHost: h\r\nAccept: {TEXT}\r\n\r\n"
+    )
+    .unwrap();
+    stalled.read_exact(&mut [0; 1000]).unwrap();
+    assert_eq!(rest.read(&instance, TEXT, "").body, "[]", "later records must not overtake it");
+    drop(stalled);
+    let partitions = RefCell::new(Vec::new());
+    rest.node.wait_until("all records have arrived", |_| {
+        let records = rest.read(&instance, TEXT, "?timeout=200").json();
+        let mut partitions = partitions.borrow_mut();
+        partitions.extend(records.as_array().unwrap().iter().map(|it| it["partition"].as_i64().unwrap()));
+        partitions.len() >= 16
+    });
+    let mut partitions = partitions.into_inner();
+    partitions.sort_unstable();
+    assert_eq!(partitions, Vec::from_iter(0..16));
 }
 
 #[test]

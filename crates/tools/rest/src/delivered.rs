@@ -1,7 +1,8 @@
 //! Tracks which records of a consumer instance its client may not have received, so that no commit passes them.
 //!
 //! The positions are the consumer's. They run ahead of the client by the records that are held in the proxy, and by those that were sent
-//! but not yet acknowledged by another request. [`Delivered::limit`] takes both back.
+//! but not yet acknowledged by another request. [`Delivered::limit`] takes both back. Only a response that was written to its
+//! connection can be acknowledged, and only the last one can be unwritten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,12 +13,16 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::limits::PREVIOUS_RESPONSE_WAIT;
+use crate::receipt::{Receipt, WriteState};
+
 /// Shared by a reader and the listener that its consumer calls.
 #[derive(Default)]
 pub(crate) struct Delivered {
     state: Mutex<State>,
     /// Counts assignments.
     assignments: watch::Sender<u64>,
+    last_response: watch::Sender<WriteState>,
 }
 
 #[derive(Default)]
@@ -49,7 +54,7 @@ impl Delivered {
     }
 
     /// Notes that `sent` is the next response, that the reader now holds only `rest`, and where the consumer is.
-    pub(crate) fn send(&self, sent: &[ConsumerRecord], rest: &[ConsumerRecord], mut positions: Offsets) {
+    pub(crate) fn send(&self, sent: &[ConsumerRecord], rest: &[ConsumerRecord], mut positions: Offsets) -> Receipt {
         let state = &mut *self.state.lock();
         state.count += 1;
         note_first_offsets(state.sent.entry(state.count).or_default(), sent);
@@ -59,6 +64,32 @@ impl Delivered {
         lower(&mut positions, &state.held);
         state.last_read = positions;
         state.is_last_acknowledged = false;
+        Receipt::new(self.last_response.clone())
+    }
+
+    pub(crate) fn last_response(&self) -> WriteState {
+        *self.last_response.borrow()
+    }
+
+    /// Waits a little for the outcome of the last response. A client can have all of it just before the proxy knows that.
+    pub(crate) async fn await_last_response(&self) {
+        let mut state = self.last_response.subscribe();
+        let ended = state.wait_for(|state| *state != WriteState::Writing);
+        let _ = tokio::time::timeout(PREVIOUS_RESPONSE_WAIT, ended).await;
+    }
+
+    /// If the last response has failed, counts its records as held, and returns true.
+    pub(crate) fn take_back_failed(&self) -> bool {
+        if self.last_response() != WriteState::Failed {
+            return false;
+        }
+        let state = &mut *self.state.lock();
+        let mut firsts = state.sent.remove(&state.count).unwrap_or_default();
+        lower(&mut firsts, &state.held);
+        state.held.extend(firsts);
+        state.last_read.clear();
+        self.last_response.send_replace(WriteState::Written);
+        true
     }
 
     /// Notes that the reader holds nothing, and returns the first offsets of what it held.
@@ -70,9 +101,13 @@ impl Delivered {
         self.state.lock().count
     }
 
-    /// The client has sent another request after the first `seen` responses, so it has received them.
+    /// The client has sent another request after the first `seen` responses, so it has received those that were written.
     pub(crate) fn acknowledge(&self, seen: u64) {
         let mut state = self.state.lock();
+        let seen = match self.last_response() {
+            WriteState::Written => seen,
+            WriteState::Writing | WriteState::Failed => seen.min(state.count - 1),
+        };
         state.sent.retain(|number, _| *number > seen);
         state.is_last_acknowledged |= seen == state.count;
     }
@@ -276,17 +311,30 @@ mod tests {
         let delivered = started();
         delivered.hold(&records([7, 8, 9]));
         assert_eq!(commit(&delivered, 11), Some(7));
-        delivered.send(&records([7]), &records([8, 9]), Offsets::new());
+        delivered.send(&records([7]), &records([8, 9]), Offsets::new()).confirm();
         assert_eq!(commit(&delivered, 11), Some(7), "the response may be lost");
         let seen = delivered.count();
-        delivered.send(&records([8]), &records([9]), Offsets::new());
+        delivered.send(&records([8]), &records([9]), Offsets::new()).confirm();
         delivered.acknowledge(seen);
         assert_eq!(commit(&delivered, 11), Some(8), "it was sent after the request arrived");
         delivered.acknowledge(delivered.count());
         assert_eq!(commit(&delivered, 11), Some(9));
-        delivered.send(&records([9]), &[], Offsets::new());
+        delivered.send(&records([9]), &[], Offsets::new()).confirm();
         delivered.acknowledge(delivered.count());
         assert_eq!(commit(&delivered, 11), Some(11), "past a transaction marker");
+    }
+
+    #[test]
+    fn a_response_that_was_not_written_is_not_acknowledged() {
+        let delivered = started();
+        let receipt = delivered.send(&records([7, 8]), &records([9]), Offsets::new());
+        delivered.acknowledge(delivered.count());
+        assert_eq!((commit(&delivered, 11), delivered.take_back_failed()), (Some(7), false));
+        drop(receipt);
+        delivered.acknowledge(delivered.count());
+        assert_eq!((commit(&delivered, 11), delivered.take_back_failed()), (Some(7), true));
+        assert_eq!(delivered.release_held()[&tp()].offset, 7);
+        assert!(!delivered.take_back_failed());
     }
 
     #[test]
@@ -294,7 +342,7 @@ mod tests {
         let delivered = started();
         delivered.hold(&records([7, 8, 4, 5]));
         assert_eq!(commit(&delivered, 6), Some(4));
-        delivered.send(&records([7, 8]), &records([4, 5]), Offsets::new());
+        delivered.send(&records([7, 8]), &records([4, 5]), Offsets::new()).confirm();
         delivered.acknowledge(delivered.count());
         assert_eq!(commit(&delivered, 6), Some(4));
     }
@@ -303,7 +351,7 @@ mod tests {
     fn the_positions_of_an_acknowledged_read_outlive_a_rebalance_until_the_next_read() {
         let delivered = started();
         let at = |offset| Offsets::from([(tp(), OffsetAndMetadata::new(offset))]);
-        delivered.send(&records([7]), &records([8]), at(9));
+        delivered.send(&records([7]), &records([8]), at(9)).confirm();
         delivered.revoke(&[tp()]);
         assert!(delivered.revoked_since_read().is_empty(), "the response may be lost");
         delivered.acknowledge(delivered.count());
@@ -315,12 +363,12 @@ mod tests {
     #[test]
     fn response_numbers_continue_after_unsubscribing() {
         let delivered = started();
-        delivered.send(&records([9]), &[], Offsets::new());
+        delivered.send(&records([9]), &[], Offsets::new()).confirm();
         let seen = delivered.count();
         delivered.forget();
         delivered.assign(&[tp()]);
         delivered.start_reading();
-        delivered.send(&records([10]), &[], Offsets::new());
+        delivered.send(&records([10]), &[], Offsets::new()).confirm();
         delivered.acknowledge(seen);
         assert_eq!(commit(&delivered, 11), Some(10));
     }

@@ -83,6 +83,7 @@ impl Instance {
                 *reader = Some(Reader::connect(&self.settings, self.delivered.clone(), &self.owner.clients).await?);
                 tokio::spawn(maintain(self.clone()));
             }
+            self.delivered.await_last_response().await;
             Ok(reader)
         };
         Ok(Visit {
@@ -112,6 +113,9 @@ impl Instance {
         async move {
             let leaving = async {
                 if let Some(reader) = self.reader.lock().await.take() {
+                    if acknowledged {
+                        self.delivered.await_last_response().await;
+                    }
                     reader.close(seen).await;
                 }
             };

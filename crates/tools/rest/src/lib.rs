@@ -37,6 +37,7 @@ mod operations;
 mod origin_guard;
 mod proxy;
 mod reader;
+mod receipt;
 mod refusals;
 mod registry_gateway;
 mod response;

@@ -13,6 +13,8 @@ pub const RESPONSES_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// The connection is closed if the client reads nothing of a response for this long.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a request waits until the instance's previous response is written, so that it can acknowledge that response.
+pub const PREVIOUS_RESPONSE_WAIT: Duration = Duration::from_secs(1);
 
 /// Of a body that is too large so much is read and dropped, so that its sender lives to see the answer.
 pub const BODY_BYTES_DROPPED_MAX: usize = 256 * 1024 * 1024;

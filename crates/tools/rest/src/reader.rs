@@ -22,6 +22,7 @@ use crate::limits::{
     AUTO_COMMIT_INTERVAL, AUTO_COMMIT_INTERVAL_MIN, FETCH_BYTES_MAX, FIRST_ASSIGNMENT_WAIT_MAX, HELD_IDLE_MAX, LEAVE_TIMEOUT,
     POLL_RECORDS_MAX, READ_RECORDS_MAX, REJOINS_MAX,
 };
+use crate::receipt::{Receipt, WriteState};
 
 const IDLE_POLL: Duration = Duration::from_secs(3600);
 const POSITIONS_POLL: Duration = Duration::from_millis(20);
@@ -117,6 +118,14 @@ impl Reader {
     /// The client has received the first `seen` responses.
     pub(crate) fn acknowledge(&self, seen: u64) {
         self.delivered.acknowledge(seen);
+    }
+
+    /// Whether the last response is still being written. If it has failed, goes back to its first records.
+    pub(crate) fn is_response_pending(&mut self) -> bool {
+        if self.delivered.take_back_failed() {
+            self.let_go();
+        }
+        self.delivered.last_response() != WriteState::Written
     }
 
     /// A rebalance resets the positions to the committed offsets. So without auto-commit, a later subscription takes effect only with the
@@ -329,11 +338,12 @@ impl Reader {
     }
 
     /// Counts the first `count` of the `deliverable` records as delivered. The others stay held.
-    pub(crate) fn deliver(&mut self, count: usize) {
+    pub(crate) fn deliver(&mut self, count: usize) -> Receipt {
         let (sent, rest) = self.held.make_contiguous().split_at(count);
-        self.delivered.send(sent, rest, self.consumer.positions());
+        let receipt = self.delivered.send(sent, rest, self.consumer.positions());
         self.held_bytes -= sent.iter().map(size_of).sum::<usize>();
         self.held.drain(..count);
+        receipt
     }
 
     /// Commits the position of every partition that has one, up to its first unacknowledged record.

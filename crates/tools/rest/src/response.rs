@@ -10,7 +10,6 @@ use bytes::Bytes;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::OwnedSemaphorePermit;
 
 use crate::error::RestError;
 use crate::limits::{NAME_BYTES_MAX, TOPIC_BYTES_MAX};
@@ -23,21 +22,21 @@ pub(crate) fn json<T: Serialize>(value: &T) -> Response {
     Response::new(Body::from(bytes))
 }
 
-/// The permits are given back when the last of the text has been sent.
-pub(crate) fn records(text: Vec<u8>, content_type: &'static str, permits: [OwnedSemaphorePermit; 2]) -> Response {
-    let text = Counted { text, _permits: permits };
+/// The guards, such as permits, are dropped when the last of the text has been sent, or the connection has failed.
+pub(crate) fn records(text: Vec<u8>, content_type: &'static str, guards: impl Send + 'static) -> Response {
+    let text = Guarded { text, _guards: guards };
     let mut response = Response::new(Body::from(Bytes::from_owner(text)));
     let content_type = HeaderValue::from_static(content_type);
     response.headers_mut().insert(header::CONTENT_TYPE, content_type);
     response
 }
 
-struct Counted {
+struct Guarded<G> {
     text: Vec<u8>,
-    _permits: [OwnedSemaphorePermit; 2],
+    _guards: G,
 }
 
-impl AsRef<[u8]> for Counted {
+impl<G> AsRef<[u8]> for Guarded<G> {
     fn as_ref(&self) -> &[u8] {
         &self.text
     }

@@ -26,6 +26,7 @@ use crate::caller::Peer;
 use crate::config::RestConfig;
 use crate::limits::{CONNECTIONS_MAX, DRAIN_TIMEOUT, HEADERS_BYTES_MAX, HEADERS_MAX, WRITE_TIMEOUT};
 use crate::proxy::Proxy;
+use crate::receipt::Unflushed;
 use crate::routes;
 use crate::service::{self, HttpService};
 
@@ -202,7 +203,10 @@ impl Acceptor {
                 certificate,
                 audited_session: parking_lot::Mutex::default(),
             });
+            let unflushed = Unflushed::default();
+            let stream = unflushed.watch(stream);
             let service = service_fn(move |mut request: Request<Incoming>| {
+                request.extensions_mut().insert(unflushed.clone());
                 request.extensions_mut().insert(peer.clone());
                 service.call(request)
             });

@@ -13,6 +13,7 @@ use crate::error::RestError;
 use crate::limits::READ_TIMEOUT_MAX;
 use crate::media::Accepted;
 use crate::reader::ReadWish;
+use crate::receipt::Unflushed;
 use crate::response::{Parameters, RestResult, Segments, no_content, records};
 
 #[derive(Deserialize)]
@@ -36,6 +37,7 @@ pub(super) async fn read(
     Segments((group, id)): Segments<(String, String)>,
     Parameters(parameters): Parameters<ReadParameters>,
     Extension(accepted): Extension<Arc<Accepted>>,
+    Extension(unflushed): Extension<Unflushed>,
     method: Method,
 ) -> RestResult {
     let instance = caller.instance(&group, &id)?;
@@ -50,13 +52,17 @@ pub(super) async fn read(
     let read = caller.proxy.begin_read()?;
     let mut visit = instance.visit().await?;
     let reader = visit.acknowledge();
+    if reader.is_response_pending() {
+        // Later records must not overtake those that may have to be sent again.
+        return Ok(records(b"[]".to_vec(), content_type, ()));
+    }
     instance.unless_closed(reader.read(&wish)).await?;
     let renderer = Renderer::new(&caller, settings.key_format, settings.format, include);
     let rendering = renderer.render(reader.deliverable(wish.bytes_max), &caller.proxy.response_budget, wish.bytes_max);
     let rendered = instance.unless_closed(rendering).await?;
-    reader.deliver(rendered.count);
+    let receipt = unflushed.after_body(reader.deliver(rendered.count));
     caller.proxy.metrics.consumed.inc_by(rendered.count as u64);
-    Ok(records(rendered.body, content_type, [read, rendered.permit]))
+    Ok(records(rendered.body, content_type, (read, rendered.permit, receipt)))
 }
 
 fn wish(caller: &Caller, own_timeout: Option<Duration>, bytes_min: usize, parameters: &ReadParameters) -> ReadWish {
