@@ -6,6 +6,7 @@ use std::sync::Arc;
 use dohle_protocol::acl::{GROUP_PREFIX, WILDCARD};
 use serde_json::Value;
 
+use crate::claim_path;
 use crate::limits::{GROUP_NAME_BYTES_MAX, GROUPS_MAX};
 use crate::token::TokenError;
 
@@ -14,12 +15,14 @@ use crate::token::TokenError;
 pub struct Groups(Arc<[String]>);
 
 impl Groups {
-    /// Reads the claim `name`, which is a list of strings or one string. If no claim has that name, it is a path: `realm_access.roles`.
+    /// Reads the claim `name`, which is a list of strings or one string. If no claim has that name, it is a path such as
+    /// `realm_access.roles` or `$.groups`.
     ///
     /// A token without the claim has no groups. A claim that cannot be read in full is an error, because a Deny may name the missing group.
     pub fn from_claims(claims: &Value, name: &str) -> Result<Groups, TokenError> {
-        let values: &[Value] = match find_claim(claims, name)? {
-            Value::Null if is_omitted(claims, name) => return Err(TokenError::GroupsOmitted),
+        let path = claim_path::parse(name).ok_or(TokenError::GroupsMalformed)?;
+        let values: &[Value] = match find_claim(claims, name, &path)? {
+            Value::Null if is_omitted(claims, name) || is_omitted(claims, path[0]) => return Err(TokenError::GroupsOmitted),
             Value::Null => &[],
             Value::Array(several) => several.as_slice(),
             one => std::slice::from_ref(one),
@@ -62,11 +65,11 @@ impl Deref for Groups {
 }
 
 /// Returns null for a missing claim.
-fn find_claim<'a>(claims: &'a Value, name: &str) -> Result<&'a Value, TokenError> {
+fn find_claim<'a>(claims: &'a Value, name: &str, path: &[&str]) -> Result<&'a Value, TokenError> {
     if let Some(claim) = claims.get(name) {
         return Ok(claim);
     }
-    name.split('.').try_fold(claims, |parent, key| match parent {
+    path.iter().try_fold(claims, |parent, &key| match parent {
         Value::Object(_) | Value::Null => Ok(&parent[key]),
         _ => Err(TokenError::GroupsMalformed),
     })
@@ -99,6 +102,8 @@ mod tests {
             (json!({}), "realm.roles", ""),
             (json!({"realm": {"roles": ["a"]}}), "realm.roles", "Group:a"),
             (json!({"https://a.example/groups": ["a"]}), "https://a.example/groups", "Group:a"),
+            (json!({"groups": ["a"]}), "$.groups", "Group:a"),
+            (json!({"a.b": {"roles": ["a"]}}), "$['a.b'].roles[*]", "Group:a"),
             (json!({"roles": ["a"], "_claim_names": {"groups": "src1"}}), "roles", "Group:a"),
         ] {
             assert_eq!(read(&claims, name).as_deref(), Ok(expected), "{claims}");
@@ -117,7 +122,7 @@ mod tests {
             (json!({"_claim_names": {"groups": "src1"}}), TokenError::GroupsOmitted),
             (json!({"hasgroups": true}), TokenError::GroupsOmitted),
         ] {
-            assert_eq!(read(&claims, "groups"), Err(error));
+            assert_eq!([read(&claims, "groups"), read(&claims, "$.groups")], [Err(error), Err(error)]);
         }
         assert_eq!(read(&json!({"realm": ["a"]}), "realm.roles"), Err(TokenError::GroupsMalformed));
     }

@@ -4,6 +4,7 @@
 
 pub mod acl;
 mod bearer;
+pub mod claim_path;
 mod client;
 mod delegation;
 mod exchange;

@@ -1,9 +1,11 @@
 //! Validates combinations of keys as Kafka does, and warns about doubtful values.
 
+use dohle_auth::claim_path;
 use dohle_client_core::SecurityProtocol;
 use dohle_keeper_client::Ensemble;
 use dohle_metadata::config::connections::PER_IP_OVERRIDES;
 use dohle_metadata::config::policy::is_policy_key;
+use dohle_protocol::acl::GROUPS_CLAIM_KEY;
 
 use super::security::without_listener;
 use super::settings::{CONNECTION_RATE, Values};
@@ -39,6 +41,9 @@ pub(super) fn check(values: &StaticValues) -> Result<(), ConfigError> {
             "{name} cannot be set for one node; set it for the cluster: dohle configs --alter --entity-type brokers --entity-default \
              --add-config {name}=VALUE"
         )));
+    }
+    if let Some(name) = values.optional(GROUPS_CLAIM_KEY).filter(|name| claim_path::parse(name).is_none()) {
+        return Err(bad_value(GROUPS_CLAIM_KEY, name, claim_path::SYNTAX));
     }
     let is_rate = |name: &str| without_listener(name) == CONNECTION_RATE;
     if let Some((name, value)) = values

@@ -1,5 +1,6 @@
 //! A caller's credentials, and the cluster identities that the proxy may try for them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dohle_auth::{ClientLogin, Groups, HttpCredentials, Mechanism, unverified_claims};
@@ -107,8 +108,9 @@ impl Proof {
 
     /// A connection has the groups of the token that opened it, so tokens share connections only if their groups are the same.
     fn groups_suffix(&self, groups_claim: Option<&str>) -> Result<String, String> {
-        let Some((name, claims)) = groups_claim.zip(self.claims()) else {
-            return Ok(String::new());
+        let Some(claims) = self.claims() else { return Ok(String::new()) };
+        let Some(name) = groups_claim else {
+            return Ok(format!(" {:?}", possible_groups(&claims)));
         };
         let groups = Groups::from_claims(&claims, name).map_err(|error| error.reason().to_owned())?;
         Ok(format!(" {}", Value::from(groups.to_vec())))
@@ -126,6 +128,26 @@ impl Proof {
     pub(super) fn ends_s(&self) -> Option<i64> {
         Some(self.claims()?.get("exp")?.as_f64()? as i64)
     }
+}
+
+/// The claims that the cluster may read as groups, for a proxy that was not told which one it does: all lists, and the usual names.
+fn possible_groups(claims: &Value) -> BTreeMap<String, BTreeSet<String>> {
+    let mut found = BTreeMap::new();
+    for (name, claim) in claims.as_object().into_iter().flatten() {
+        match claim {
+            // The methods of authentication can change when a token is refreshed.
+            Value::Array(items) if name != "amr" => drop(found.insert(name.clone(), items.iter().map(Value::to_string).collect())),
+            Value::String(_) if name.contains("group") || name.contains("role") => {
+                found.insert(name.clone(), BTreeSet::from([claim.to_string()]));
+            }
+            _ => found.extend(
+                possible_groups(claim)
+                    .into_iter()
+                    .map(|(inner, items)| (format!("{name}.{inner}"), items)),
+            ),
+        }
+    }
+    found
 }
 
 /// A token that does not say whose it is stands for a user of its own.
@@ -149,6 +171,18 @@ mod tests {
     use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
     use super::*;
+
+    #[test]
+    fn tokens_with_other_groups_share_no_connection_even_if_the_claim_is_not_configured() {
+        let of = |claims: &str| {
+            let token = format!("e30.{}.", URL_SAFE_NO_PAD.encode(claims));
+            Proof::Header(HttpCredentials::Bearer(token)).groups_suffix(None).unwrap()
+        };
+        assert_eq!(of(r#"{"t":["a","b"],"jti":"x"}"#), of(r#"{"t":["b","a"],"jti":"y","amr":["pwd"]}"#));
+        for claims in [r#"{"teams":["X"]}"#, r#"{"realm":{"roles":["X"]}}"#, r#"{"groups":"X"}"#] {
+            assert_ne!(of(claims), of(&claims.replace('X', "Y")));
+        }
+    }
 
     #[test]
     fn tokens_are_of_one_user_only_if_all_names_in_them_agree() {

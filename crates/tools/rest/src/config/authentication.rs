@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::http::HeaderValue;
 use dohle_auth::jaas::LoginModule;
 use dohle_auth::scram::ScramMechanism::{Sha256, Sha512};
-use dohle_auth::{ClientLogin, Mechanism};
+use dohle_auth::{ClientLogin, Mechanism, claim_path};
 use dohle_client::{Properties, SecurityProtocol};
 use dohle_protocol::acl::GROUPS_CLAIM_KEY;
 use dohle_tls::{ClientTls, TlsSettings};
@@ -84,11 +84,15 @@ impl Settings {
         let tls = TlsSettings::read(&mut |key| client.get(key).map(str::to_owned)).map_err(of_client)?;
         let certificates = by_certificate.then(|| propagation(protocol, &client, &mechanisms, &tls));
         let tls = (protocol == SecurityProtocol::SaslSsl).then(|| ClientTls::new(tls).map(Arc::new));
+        let groups_claim = client.get(GROUPS_CLAIM_KEY).filter(|name| !name.is_empty());
+        if let Some(name) = groups_claim.filter(|name| claim_path::parse(name).is_none()) {
+            return Err(bad(&format!("client.{GROUPS_CLAIM_KEY}"), name, claim_path::SYNTAX));
+        }
         let user_claim = client.get("sasl.oauthbearer.sub.claim.name").unwrap_or("sub");
         Ok(Some(AuthenticationConfig {
             password_mechanisms: if schemes.contains(&"Basic") { mechanisms } else { Vec::new() },
             user_claim: schemes.contains(&"Bearer").then(|| user_claim.to_owned()),
-            groups_claim: client.get(GROUPS_CLAIM_KEY).filter(|name| !name.is_empty()).map(str::to_owned),
+            groups_claim: groups_claim.map(str::to_owned),
             issuer: client.get("sasl.oauthbearer.expected.issuer").map(str::to_owned),
             certificates: certificates.transpose()?,
             tls: tls.transpose().map_err(of_client)?,
