@@ -201,6 +201,7 @@ def test_lists_that_are_outdated_or_would_prevent_a_start_are_findings(node: Gua
         config.write("[delta]\n2.5.29.27 = critical, DER:02:01:01\n")
     crl.write("-crlexts", "delta")
     eventually(lambda: "is a delta CRL" in findings())
+    assert "would not start again: ssl.crl.location" in findings()
     crl.path.write_text("")
     eventually(lambda: "would not start again: ssl.crl.location" in findings())
     eventually(lambda: "holds no CRL" in node.tool("status").stdout)

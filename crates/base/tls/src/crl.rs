@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
+use x509_parser::num_bigint::BigUint;
 use x509_parser::prelude::FromDer;
 use x509_parser::revocation_list::CertificateRevocationList;
 use x509_parser::x509::ReasonCode;
@@ -37,9 +38,9 @@ struct List {
     serials: BTreeSet<Vec<u8>>,
     /// In seconds since 1970.
     next_update: Option<i64>,
-    /// Whether it has only the changes since a complete list (RFC 5280, 5.2.4).
-    is_delta: bool,
-    has_unknown_extension: bool,
+    number: Option<BigUint>,
+    /// For a delta CRL, the number of the complete list since which it has the changes (RFC 5280, 5.2.4).
+    base_number: Option<BigUint>,
 }
 
 impl RevocationLists {
@@ -67,6 +68,12 @@ impl RevocationLists {
                 Err(error) => return Err(error),
             }
         }
+        if let Some(delta) = parsed.lists.iter().find(|list| parsed.lacks_base(list)) {
+            return Err(format!(
+                "the CRL of {} is a delta CRL, and lacks the earlier revocations: add the latest complete list to its file",
+                subject::of(&delta.signer).unwrap_or_default().escape_debug()
+            ));
+        }
         for (bytes, error) in unverified {
             if !parsed.can_do_without(&bytes, trusted) {
                 return Err(error);
@@ -83,6 +90,14 @@ impl RevocationLists {
         }
     }
 
+    fn lacks_base(&self, list: &List) -> bool {
+        let is_base = |other: &List| {
+            let is_recent = other.number.is_none() || other.number >= list.base_number;
+            other.signer == list.signer && other.base_number.is_none() && is_recent
+        };
+        list.base_number.is_some() && !self.lists.iter().any(is_base)
+    }
+
     /// Whether an unverified list is left over from a change of authority: each trusted one of that name has a complete list of its own.
     fn can_do_without(&self, bytes: &[u8], trusted: &[CertificateDer<'static>]) -> bool {
         let Ok((_, list)) = CertificateRevocationList::from_der(bytes) else {
@@ -91,7 +106,7 @@ impl RevocationLists {
         let issuer = CanonicalName::of(list.issuer());
         let is_namesake =
             |der: &CertificateDer<'static>| certificate::parse(der).is_some_and(|it| CanonicalName::of(it.subject()) == issuer);
-        let has_list = |der: &CertificateDer<'static>| self.lists.iter().any(|it| it.signer == *der && !it.is_delta);
+        let has_list = |der: &CertificateDer<'static>| self.lists.iter().any(|it| it.signer == *der);
         let is_delta = list.extensions().iter().any(|it| it.oid.as_bytes() == DELTA_INDICATOR);
         !self.lists.is_empty() && trusted.iter().all(|der| !is_namesake(der) || has_list(der) && !is_delta)
     }
@@ -107,17 +122,11 @@ impl RevocationLists {
     /// What makes the lists miss revocations at `now`, in seconds since 1970.
     pub(crate) fn problems(&self, now: i64) -> Vec<String> {
         let problem = |list: &List| {
-            let has_base = || self.lists.iter().any(|other| other.signer == list.signer && !other.is_delta);
-            let problem = if list.next_update.is_some_and(|next| next < now) {
-                "has expired. It is still enforced, but lacks later revocations: replace its file"
-            } else if list.is_delta && !has_base() {
-                "is a delta CRL, and lacks the earlier revocations: add the complete list to its file"
-            } else if list.has_unknown_extension {
-                "has an unsupported critical extension, and may lack revocations: use the complete list"
-            } else {
-                return None;
-            };
-            Some(format!("the CRL of {} {problem}", subject::of(&list.signer)?.escape_debug()))
+            list.next_update.filter(|next| *next < now)?;
+            Some(format!(
+                "the CRL of {} has expired. It is still enforced, but lacks later revocations: replace its file",
+                subject::of(&list.signer)?.escape_debug()
+            ))
         };
         self.lists.iter().filter_map(problem).chain(self.ignored.iter().cloned()).collect()
     }
@@ -171,10 +180,17 @@ impl List {
                 serials.insert(entry.serial().to_bytes_be());
             }
         }
-        let critical = Vec::from_iter(list.extensions().iter().filter(|it| it.critical).map(|it| it.oid.as_bytes()));
+        let mut critical = list.extensions().iter().filter(|it| it.critical);
+        if critical.any(|it| ![DELTA_INDICATOR, DISTRIBUTION_POINT].contains(&it.oid.as_bytes())) {
+            return Err(format!(
+                "the CRL of {name} has an unsupported critical extension, and may lack revocations"
+            ));
+        }
+        let delta = list.extensions().iter().find(|it| it.oid.as_bytes() == DELTA_INDICATOR);
+        let base = delta.map(|it| der::element(it.value).ok_or_else(|| format!("the CRL of {name} has a malformed delta indicator")));
         Ok(List {
-            is_delta: list.extensions().iter().any(|it| it.oid.as_bytes() == DELTA_INDICATOR),
-            has_unknown_extension: critical.iter().any(|oid| ![DELTA_INDICATOR, DISTRIBUTION_POINT].contains(oid)),
+            number: list.crl_number().cloned(),
+            base_number: base.transpose()?.map(|(number, _)| BigUint::from_bytes_be(number.content)),
             signer: signer.clone(),
             serials,
             next_update: list.next_update().map(|time| time.timestamp()),
@@ -250,6 +266,20 @@ mod tests {
             assert!(lists.problems(1_800_000_000)[0].contains("It is ignored"));
             assert!(parse(both.as_bytes(), &[&new, &Authority::new(name)]).is_err());
         }
+    }
+
+    #[test]
+    fn a_delta_needs_a_complete_list_of_its_signer_that_is_not_older_than_its_base() {
+        let (authority, other) = (Authority::new("ca"), Authority::new("other"));
+        // The lists of the test authority have the number 1.
+        let lacks_base = |signers: [&Authority; 2], base_number: u8| {
+            let mut lists = parse(&signers.map(|it| it.revoke(&[])).concat(), &[&authority, &other]).unwrap();
+            lists.lists[1].base_number = Some(base_number.into());
+            lists.lacks_base(&lists.lists[1])
+        };
+        assert!(!lacks_base([&authority, &authority], 1));
+        assert!(lacks_base([&authority, &authority], 2));
+        assert!(lacks_base([&other, &authority], 1));
     }
 
     proptest! {
