@@ -28,7 +28,9 @@ def test_listeners_certificates_and_acls_are_told_as_they_are(tmp_path, request)
         "rest.listeners": f"https://127.0.0.1:{free_port()}",
         "rest.ssl.client.auth": "true",
         "rest.ssl.truststore.location": node.authority.path,
+        "rest.authentication.method": "NONE",
         "metrics.listener": f"127.0.0.1:{free_port()}",
+        "metrics.security.listener.name": "",
     }
     server = ("--bootstrap-server", node.start().address)
     eventually(lambda: "is ready" in node.log())

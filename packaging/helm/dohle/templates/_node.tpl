@@ -157,7 +157,8 @@ server.properties: {{ printf "%s\n" (include "dohle.properties" . | trim) | b64e
 {{- if .Values.external.type }}
 {{- $_ := set $settings "listener.security.protocol.map" "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,EXTERNAL:PLAINTEXT" }}
 {{- end }}
-{{- else if not .Values.metrics.authentication }}
+{{- end }}
+{{- if not .Values.metrics.authentication }}
 {{- $_ := set $settings "metrics.security.listener.name" "" }}
 {{- end }}
 {{- if and $ports.console .Values.plaintext }}

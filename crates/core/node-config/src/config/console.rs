@@ -9,7 +9,7 @@ use dohle_client_core::SecurityProtocol;
 
 use super::http_ports::{NO_GSSAPI, authentication_methods, client_settings, has_only_gssapi, key_store};
 use super::security::setting;
-use super::{ConfigError, Endpoint, Listener, NodeConfig, bad_value};
+use super::{ConfigError, Endpoint, Listener, NodeConfig, bad_value, list};
 
 const LISTENER: &str = "console.listener";
 
@@ -36,7 +36,9 @@ impl NodeConfig {
             .filter(|(key, value)| is_own(key) || is_of_oidc(key, value));
         found.extend(own.map(|(key, value)| (key["console.".len()..].to_owned(), value.clone())));
         if let Some(tokens) = token_rules(listener).filter(|_| self.has_console_oidc()) {
-            found.entry("oidc.issuer".to_owned()).or_insert_with(|| tokens.issuer.clone());
+            found
+                .entry("oidc.issuer".to_owned())
+                .or_insert_with(|| self.id_token_issuer(tokens));
         }
         if url.to_ascii_lowercase().starts_with("https://") && !found.keys().any(|key| key.starts_with("ssl.keystore.")) {
             found.extend(key_store(self));
@@ -45,6 +47,20 @@ impl NodeConfig {
         found.insert("allowed.hosts".to_owned(), self.values.text("console.allowed.hosts").to_owned());
         found.insert("read.only".to_owned(), self.values.text("console.read.only").to_owned());
         Some(found)
+    }
+
+    /// Entra ID's v2.0 endpoint issues access tokens of version 1 by default, whose issuer is not that of its ID tokens. Only the older
+    /// endpoint takes the parameter `resource`.
+    fn id_token_issuer(&self, tokens: &TokenRules) -> String {
+        let uses_old_endpoint = list(self.values.text("console.oidc.parameters")).any(|pair| pair.starts_with("resource="));
+        match tokens
+            .issuer
+            .strip_prefix("https://sts.windows.net/")
+            .filter(|_| !uses_old_endpoint)
+        {
+            Some(tenant) => format!("https://login.microsoftonline.com/{}/v2.0", tenant.trim_end_matches('/')),
+            None => tokens.issuer.clone(),
+        }
     }
 
     /// Whether single sign-on is configured, unless the console cannot connect to any of the listeners for tokens.
@@ -79,7 +95,8 @@ pub(super) fn cluster_listener(config: &NodeConfig) -> Result<&Listener, &'stati
     let authenticated = listeners.iter().filter(|listener| !authentication_methods(listener).is_empty());
     let lacks_tokens = |listener: &Listener| config.has_console_oidc() && token_rules(listener).is_none();
     let issuer = config.values.optional("console.oidc.issuer");
-    let has_other_issuer = |listener: &Listener| issuer.is_some_and(|issuer| token_rules(listener).is_none_or(|it| it.issuer != issuer));
+    let is_from = |tokens: &TokenRules, issuer: &str| tokens.issuer == issuer || config.id_token_issuer(tokens) == issuer;
+    let has_other_issuer = |listener: &Listener| issuer.is_some_and(|issuer| token_rules(listener).is_none_or(|it| !is_from(it, issuer)));
     let best = authenticated.min_by_key(|it| {
         (
             config.needs_certificate(it),

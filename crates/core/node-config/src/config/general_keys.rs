@@ -557,8 +557,8 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
         "rest.authentication.method",
         List,
         None,
-        "How callers of the REST proxy authenticate: BASIC, OAUTHBEARER, both, or NONE. If it is not set, they must authenticate only if \
-         the proxy has neither a PLAINTEXT listener nor rest.client.security.protocol.",
+        "How callers of the REST proxy authenticate: BASIC, OAUTHBEARER, both, or NONE. By default as the node's SASL listeners allow. A \
+         node with authentication or ACLs has an open proxy only with NONE.",
     ),
     key(
         "rest.authentication.realm",

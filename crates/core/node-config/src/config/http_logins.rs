@@ -230,6 +230,20 @@ mod tests {
     }
 
     #[test]
+    fn the_console_signs_in_at_the_endpoint_that_issues_entras_access_tokens_of_version_1() {
+        const V1: &str = "https://sts.windows.net/tenant/";
+        for (parameters, expected) in [("", "https://login.microsoftonline.com/tenant/v2.0"), ("resource=api://dohle", V1)] {
+            let more = [
+                ("sasl.oauthbearer.expected.issuer", V1),
+                ("console.oidc.client.id", "console"),
+                ("console.oidc.parameters", parameters),
+            ];
+            let (config, _) = node(&["NODES SASL_SSL PLAIN,OAUTHBEARER"], &more);
+            assert_eq!(config.console().unwrap()["oidc.issuer"], expected);
+        }
+    }
+
+    #[test]
     fn passwords_work_if_tokens_need_a_client_certificate() {
         let more = [
             ("listener.name.apps.ssl.client.auth", "required"),

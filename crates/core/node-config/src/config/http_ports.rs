@@ -43,6 +43,11 @@ impl NodeConfig {
         ]
     }
 
+    /// Whether the clients of this listener have to prove who they are.
+    pub(super) fn authenticates(&self, listener: &Listener) -> bool {
+        listener.protocol.has_login() || self.needs_certificate(listener)
+    }
+
     /// The listener whose TLS and authentication settings the metrics port uses.
     pub fn metrics_security(&self) -> Option<&Listener> {
         let name = self.values.optional(METRICS_SECURITY)?;
@@ -51,14 +56,21 @@ impl NodeConfig {
     }
 }
 
-/// Adds the proxy's settings that follow from the listeners. Returns warnings.
+/// Adds the settings of the proxy and the metrics port that follow from the listeners. Returns warnings.
 pub(super) fn resolve(config: &mut NodeConfig) -> Result<Vec<String>, ConfigError> {
     let mut warnings = Vec::new();
+    if let Some(listener) = default_metrics_security(config) {
+        let mut values = config.values.as_map().clone();
+        values.insert(METRICS_SECURITY.to_owned(), listener.name.clone());
+        config.values = StaticValues::check(values)?;
+    }
     if let Some(name) = config.values.optional(METRICS_SECURITY) {
         let listener = config.metrics_security();
         let listener = listener.ok_or_else(|| super::bad_value(METRICS_SECURITY, name, "the name of one of this node's listeners"))?;
         if has_only_gssapi(listener) {
-            return Err(ConfigError::Rule(format!("{METRICS_SECURITY}={name}: {NO_GSSAPI}")));
+            return Err(ConfigError::Rule(format!(
+                "{METRICS_SECURITY}={name}: {NO_GSSAPI}. An empty value opens the metrics to anyone"
+            )));
         }
         if listener.protocol == SecurityProtocol::Plaintext {
             warnings.push(format!(
@@ -66,7 +78,9 @@ pub(super) fn resolve(config: &mut NodeConfig) -> Result<Vec<String>, ConfigErro
             ));
         }
     }
-    warnings.extend(ports_without_crl(&config.values));
+    if let Some(refusal) = ports_without_crl(&config.values).next() {
+        return Err(ConfigError::Rule(refusal));
+    }
     if config.values.optional("console.oidc.client.id").is_some() && !config.has_console_oidc() {
         warnings.push(
             "console.oidc.client.id: single sign-on is off, because each listener for tokens requires a client certificate".to_owned(),
@@ -84,13 +98,28 @@ pub(super) fn resolve(config: &mut NodeConfig) -> Result<Vec<String>, ConfigErro
         }
     }
     config.values = StaticValues::check(values)?;
-    if config.values.optional("authorizer.class.name").is_some() && !has_authentication(&config.values) {
-        warnings.push(format!(
-            "rest.listeners: anyone who reaches the REST proxy has the permissions of the proxy's own user; set {METHOD}=BASIC to require \
-             authentication"
-        ));
+    let has_authorizer = config.values.optional("authorizer.class.name").is_some();
+    let is_protected = has_authorizer || config.listeners.clients.iter().any(|listener| config.authenticates(listener));
+    if is_protected && !has_authentication(&config.values) && config.values.optional(METHOD).is_none() {
+        return Err(ConfigError::Rule(format!(
+            "rest.listeners: this node has authentication or ACLs, but all callers of the REST proxy would act as the proxy's own user. \
+             Set {METHOD}=BASIC, which needs a listener with SASL, or open the proxy with {METHOD}=NONE"
+        )));
     }
     Ok(warnings)
+}
+
+/// The listener that protects the metrics, unless the operator has named one or has opened them.
+fn default_metrics_security(config: &NodeConfig) -> Option<&Listener> {
+    if config.metrics_listener.is_none() || config.values.explicit(METRICS_SECURITY).is_some() {
+        return None;
+    }
+    let listeners = match config.roles.broker {
+        true => &config.listeners.clients,
+        false => &config.listeners.controllers,
+    };
+    let protected = listeners.iter().filter(|listener| config.authenticates(listener));
+    protected.min_by_key(|it| (has_only_gssapi(it), config.needs_certificate(it), config.authentication_rank(it)))
 }
 
 /// The HTTP ports have their own trust stores, so they cannot inherit the node's revocation lists.
@@ -102,7 +131,7 @@ fn ports_without_crl(values: &StaticValues) -> impl Iterator<Item = String> {
     };
     let ports = ["rest", "schema.registry"].into_iter().filter(lacks_crl);
     ports.map(|port| {
-        format!("ssl.crl.location does not apply to {port}.listeners; set {port}.ssl.crl.location to refuse revoked certificates there")
+        format!("ssl.crl.location does not apply to {port}.listeners; set {port}.ssl.crl.location, or leave it empty to accept revoked certificates")
     })
 }
 
@@ -135,17 +164,16 @@ fn of_proxy(values: Values) -> Values {
     values.into_iter().map(|(key, value)| (format!("rest.{key}"), value)).collect()
 }
 
-/// Cluster settings for a proxy that authenticates its callers. It does so by default if it has no other way to connect to the cluster.
+/// Cluster settings for a proxy that authenticates its callers. It does so by default if the node has a listener with SASL.
 /// Also returns the name of its main listener, unless the operator's settings tie the proxy to that one alone.
 fn cluster_settings(config: &NodeConfig) -> Result<Option<(Values, Option<String>)>, ConfigError> {
     let (values, listeners) = (&config.values, &config.listeners.clients);
     let is_asked = has_authentication(values);
-    let has_other_way =
-        listeners.iter().any(|listener| listener.protocol == SecurityProtocol::Plaintext) || values.optional(PROTOCOL).is_some();
-    if !is_asked && (has_other_way || values.optional(METHOD).is_some()) || has_any(values, "rest.client.bootstrap.servers") {
+    let wanted = values.optional(PROTOCOL).and_then(SecurityProtocol::named);
+    let bypasses_sasl = wanted.is_some_and(|wanted| !wanted.has_login());
+    if !is_asked && (bypasses_sasl || values.optional(METHOD).is_some()) || has_any(values, "rest.client.bootstrap.servers") {
         return Ok(None);
     }
-    let wanted = values.optional(PROTOCOL).and_then(SecurityProtocol::named);
     let fitting = listeners
         .iter()
         .filter(|listener| wanted.map_or(listener.protocol.has_login(), |wanted| wanted == listener.protocol));
@@ -278,8 +306,67 @@ mod tests {
             .into()
     }
 
+    /// The value of `key` on a node with both HTTP ports, whose brokers use a plaintext listener.
+    fn with_plaintext(key: &str, more: &[(&str, &str)]) -> Result<String, String> {
+        let set = [
+            ("listeners", "PLAINTEXT://h:1,SASL_PLAINTEXT://h:2"),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            (
+                "sasl.jaas.config",
+                "org.apache.kafka.common.security.plain.PlainLoginModule required user_n=p;",
+            ),
+            ("rest.listeners", "http://h:8082"),
+            ("metrics.listener", "h:9404"),
+        ];
+        let overrides = Overrides {
+            set: Vec::from_iter(set.iter().chain(more).map(|(key, value)| (key.to_string(), value.to_string()))),
+            ..Overrides::default()
+        };
+        let (config, _) = NodeConfig::load(None, &overrides).map_err(|error| error.to_string())?;
+        Ok(config.values.text(key).to_owned())
+    }
+
     #[test]
-    fn an_http_port_that_verifies_certificates_without_the_nodes_crl_gets_a_warning() {
+    fn the_proxy_of_a_protected_node_is_open_only_on_request() {
+        const NO_SASL: (&str, &str) = ("listeners", "PLAINTEXT://h:1");
+        const ACLS: (&str, &str) = ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer");
+        for (more, method) in [
+            (&[][..], "BASIC"),
+            (&[(PROTOCOL, "SASL_PLAINTEXT")], "BASIC"),
+            (&[(METHOD, "NONE"), ACLS], "NONE"),
+            (&[NO_SASL], ""),
+        ] {
+            assert_eq!(with_plaintext(METHOD, more).as_deref(), Ok(method), "{more:?}");
+        }
+        for more in [
+            &[NO_SASL, ACLS][..],
+            &[(PROTOCOL, "PLAINTEXT")],
+            &[("rest.client.bootstrap.servers", "h:1")],
+        ] {
+            assert!(with_plaintext(METHOD, more).unwrap_err().contains("method=NONE"), "{more:?}");
+        }
+    }
+
+    #[test]
+    fn the_metrics_inherit_the_login_unless_they_are_opened() {
+        for (more, listener) in [
+            (&[][..], "SASL_PLAINTEXT"),
+            (&[(METRICS_SECURITY, "")], ""),
+            (&[("listeners", "PLAINTEXT://h:1")], ""),
+        ] {
+            assert_eq!(with_plaintext(METRICS_SECURITY, more).as_deref(), Ok(listener), "{more:?}");
+        }
+    }
+
+    #[test]
+    fn a_groups_claim_that_no_token_can_have_is_refused() {
+        const KEY: &str = dohle_protocol::acl::GROUPS_CLAIM_KEY;
+        assert_eq!(with_plaintext(KEY, &[(KEY, "$.groups")]).as_deref(), Ok("$.groups"));
+        assert!(with_plaintext(KEY, &[(KEY, "$..groups")]).unwrap_err().contains("one claim"));
+    }
+
+    #[test]
+    fn an_http_port_that_verifies_certificates_without_the_nodes_crl_is_named() {
         let warnings = |keys: &[&str]| {
             let values = keys.iter().map(|key| (key.to_string(), "file".to_owned())).collect();
             ports_without_crl(&StaticValues::check(values).unwrap()).count()

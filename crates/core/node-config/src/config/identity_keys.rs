@@ -24,7 +24,8 @@ pub(super) const IDENTITY_KEYS: &[ConfigKey] = &[
         "console.oidc.issuer",
         Text,
         None,
-        "Issuer URL of the OpenID Connect provider; by default sasl.oauthbearer.expected.issuer.",
+        "Issuer URL of the OpenID Connect provider; by default sasl.oauthbearer.expected.issuer, or Entra ID's v2.0 issuer if that \
+         is sts.windows.net.",
     ),
     ConfigKey::new(
         "console.oidc.parameters",
@@ -54,7 +55,8 @@ pub(super) const IDENTITY_KEYS: &[ConfigKey] = &[
         GROUPS_CLAIM_KEY,
         Text,
         None,
-        "The token claim that lists the user's groups. ACLs for Group:NAME match only if it is set. It takes no listener prefix, and \
+        "The token claim that lists the user's groups, such as groups, realm_access.roles or $.groups. \
+         ACLs for Group:NAME match only if it is set. It takes no listener prefix, and \
          must be the same on all brokers and controllers.",
     ),
 ];

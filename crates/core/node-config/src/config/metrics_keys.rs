@@ -32,8 +32,8 @@ pub(super) const METRICS_KEYS: &[ConfigKey] = &[
         "metrics.security.listener.name",
         ConfigKind::String,
         None,
-        "The listener whose TLS and authentication settings the metrics port uses (not a Kafka setting); the port is open to everybody if \
-         it is empty. With --secure the default is SASL_SSL.",
+        "The listener whose TLS and authentication settings the metrics port uses (not a Kafka setting). By default one that \
+         authenticates its clients, if the node has any. An empty value opens the port to everybody.",
     ),
 ];
 

@@ -1,7 +1,10 @@
-//! Warns about settings that restrict access or load in Kafka but are not enforced, with the consequence of each.
+//! Finds settings that restrict access or load in Kafka but are not enforced, with the consequence of each.
+//!
+//! Those that Kafka would enforce prevent the start. Those that have no effect there either get a warning.
 
 use dohle_client_core::SecurityProtocol;
 
+use super::ConfigError;
 use super::listeners::{is_listener, opened, protocol_of, used};
 use super::security::{CLIENT_AUTH, FOR_LISTENER, after_listener, listener_of, without_listener};
 use super::settings::Values;
@@ -140,6 +143,25 @@ fn restriction(key: &str) -> Option<&'static Restriction> {
 /// Whether the key is a restriction that no other setting puts in force.
 pub fn is_never_enforced(key: &str) -> bool {
     restriction(key).is_some_and(|restriction| restriction.unless == Unless::Never)
+}
+
+/// Fails if a setting would keep clients out in Kafka, or was meant to, but cannot work here.
+pub fn check(file: &Values) -> Result<(), ConfigError> {
+    let is_plugin = |key: &str| is_never_enforced(key) && (key.ends_with(".class") || key.ends_with(".class.name"));
+    let is_for_certificates = |key: &str| [CLIENT_AUTH, CRL].contains(&without_listener(key));
+    let is_fatal = |key: &str| match listener_of(key) {
+        Some(name) if !is_listener(file, name) => is_for_certificates(key) && !file[key].trim().eq_ignore_ascii_case("none"),
+        // A shared file may name a listener of other nodes.
+        Some(name) if protocol_of(file, name).is_none() => false,
+        _ => is_plugin(key),
+    };
+    let fatal = Vec::from_iter(file.iter().filter(|(key, _)| is_fatal(key)).map(|(key, value)| (&**key, &**value)));
+    match lines(&fatal, file).join("\n") {
+        lines if lines.is_empty() => Ok(()),
+        lines => Err(ConfigError::Rule(format!(
+            "{lines}\nDohle loads no Java classes, and applies no setting of an unknown listener. Correct or remove these settings"
+        ))),
+    }
 }
 
 pub fn is_named(key: &str) -> bool {

@@ -11,6 +11,7 @@ use super::{ConfigError, Listener, NodeConfig};
 const PREFIX: &str = "schema.registry.";
 const LISTENERS: &str = "schema.registry.listeners";
 pub(super) const METHOD: &str = "schema.registry.authentication.method";
+const CLIENT_AUTHENTICATION: &str = "schema.registry.ssl.client.authentication";
 const LEVEL: &str = "schema.registry.compatibility.level";
 const REPLICATION_FACTOR: &str = "schema.registry.topic.replication.factor";
 
@@ -85,7 +86,7 @@ pub(super) const SCHEMA_REGISTRY_KEYS: &[ConfigKey] = &[
          set. Its TLS settings are schema.registry.ssl.*.",
     ),
     ConfigKey::new(
-        "schema.registry.ssl.client.authentication",
+        CLIENT_AUTHENTICATION,
         Text,
         None,
         "Whether clients of the schema registry present a certificate: NONE, REQUESTED or REQUIRED. Without another authentication \
@@ -137,10 +138,21 @@ pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
         format!("{LISTENERS}: {NO_GSSAPI}. {METHOD}=NONE opens the registry to anyone")
     } else if config.values.optional(METHOD).is_some() && !is_open(config) && sasl_listener(config).is_none() {
         format!("{METHOD}: the cluster authenticates the registry's clients, so this node needs a listener with SASL")
+    } else if bypasses_certificates(config) {
+        format!(
+            "{LISTENERS}: this node requires client certificates, but all clients of the registry would act as User:ANONYMOUS. Set \
+             {CLIENT_AUTHENTICATION}=REQUIRED, or open the registry with {METHOD}=NONE"
+        )
     } else {
         return Ok(());
     };
     Err(ConfigError::Rule(rule))
+}
+
+fn bypasses_certificates(config: &NodeConfig) -> bool {
+    let is_chosen = |key: &str| key == METHOD || key.starts_with("schema.registry.ssl.client.auth");
+    let is_default = !config.values.as_map().keys().any(|key| is_chosen(key));
+    is_default && sasl_listener(config).is_none() && config.listeners.clients.iter().any(|it| config.authenticates(it))
 }
 
 fn is_open(config: &NodeConfig) -> bool {

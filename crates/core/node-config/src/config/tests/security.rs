@@ -200,3 +200,29 @@ fn a_gssapi_listener_on_all_interfaces_is_reached_at_the_host_of_its_principal()
     let (config, _) = NodeConfig::load(None, &overrides).unwrap();
     assert_eq!(config.listeners.clients[1].reachable().to_string(), "one.example:2");
 }
+
+#[test]
+fn a_restriction_that_cannot_work_prevents_the_start() {
+    let check = |setting: &str| {
+        let pairs = ["listeners=PLAINTEXT://:1", setting].map(|pair| pair.split_once('=').unwrap());
+        crate::config::not_enforced::check(&pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into())
+    };
+    for setting in [
+        "principal.builder.class=a.B",
+        "listener.name.plaintext.principal.builder.class=a.B",
+        "create.topic.policy.class.name=a.B",
+        "alter.config.policy.class.name=a.B",
+        "listener.name.externl.ssl.client.auth=required",
+    ] {
+        let key = setting.split('=').next().unwrap();
+        assert!(check(setting).unwrap_err().to_string().contains(key), "{setting}");
+    }
+    for setting in [
+        "principal.builder.class=org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
+        "create.topic.policy.class.name=",
+        "super.users=User:a",
+        "listener.name.controller.ssl.client.auth=required",
+    ] {
+        assert!(check(setting).is_ok(), "{setting}");
+    }
+}

@@ -94,14 +94,12 @@ impl Cluster<'_> {
         let listener = setting("metrics.listener").context("metrics.listener is not set")?;
         let port = listener.rsplit_once(':').and_then(|(_, port)| port.trim().parse::<u16>().ok());
         let address = host_port::join(host, port.context("metrics.listener has no port")?);
-        let tls = self
-            .config
-            .security
-            .tls
-            .as_ref()
-            .filter(|_| setting("metrics.security.listener.name").is_some());
+        let is_secured = setting("metrics.security.listener.name").is_some();
+        let tls = self.config.security.tls.as_ref().filter(|_| is_secured);
+        // Without TLS, only a password that travels in clear text anyway is sent.
+        let may_log_in = is_secured && (tls.is_some() || self.client.get("sasl.mechanism") == Some("PLAIN"));
         let mut request = hyper::Request::builder();
-        if let Some(authorization) = tls.and_then(|_| self.basic_authorization()) {
+        if let Some(authorization) = self.basic_authorization().filter(|_| may_log_in) {
             request = request.header(hyper::header::AUTHORIZATION, authorization);
         }
         let url = format!("{}://{address}/metrics", if tls.is_some() { "https" } else { "http" });
