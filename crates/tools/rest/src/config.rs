@@ -509,19 +509,17 @@ mod tests {
 
     #[test]
     fn a_consumer_setting_that_cannot_be_applied_is_reported_and_the_proxy_starts() {
-        for (key, value) in [("auto.offset.reset", "by_duration:PT1H"), ("group.id", "g")] {
-            let config = config(&[(&format!("consumer.{key}"), value)]).unwrap();
-            assert!(config.notes[0].contains(&format!("{key}={value} is ignored")), "{:?}", config.notes);
-            let defaults = config.clients.instance_defaults;
-            assert_eq!((defaults.auto_commit, defaults.offset_reset), ("true", "latest"));
-        }
+        let config = config(&[("consumer.group.id", "g")]).unwrap();
+        assert!(config.notes[0].contains("group.id=g is ignored"), "{:?}", config.notes);
+        let defaults = config.clients.instance_defaults;
+        assert_eq!((defaults.auto_commit, defaults.offset_reset), ("true", "latest"));
     }
 
     #[test]
     fn an_invalid_default_for_instances_prevents_the_start() {
         for (key, value) in [
             ("auto.offset.reset", "first"),
-            ("auto.offset.reset", "by_duration:1h"),
+            ("auto.offset.reset", "by_duration:PT1H"),
             ("enable.auto.commit", "no"),
         ] {
             let error = config(&[(&format!("consumer.{key}"), value)]).unwrap_err().to_string();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dohle_client::config::ConfigError;
 use dohle_client::{ClientConfig, ConsumerConfig, ProducerConfig, Properties};
-use dohle_text::{duration, setting};
+use dohle_text::setting;
 
 use super::{RestConfigError, Settings};
 use crate::limits;
@@ -57,13 +57,6 @@ impl Settings {
             }
         }
         let mut notes = Vec::new();
-        // Kafka's consumer accepts this, but instances have no such strategy.
-        if let Some(value) = consumer.get("auto.offset.reset").filter(|value| is_by_duration(value)) {
-            notes.push(format!(
-                "the consumer setting auto.offset.reset={value} is ignored, and latest applies"
-            ));
-            consumer.remove("auto.offset.reset");
-        }
         let instance_defaults = InstanceDefaults {
             offset_reset: take_choice(&mut consumer, "auto.offset.reset", &OFFSET_RESETS)?,
             auto_commit: take_choice(&mut consumer, "enable.auto.commit", &["true", "false"])?,
@@ -83,12 +76,7 @@ impl Settings {
         let connection = ClientConfig::from_properties(&admin).map_err(wrong("client."))?;
         ProducerConfig::from_properties(&producer).map_err(wrong("producer."))?;
         ConsumerConfig::from_properties(&consumer).map_err(wrong("consumer."))?;
-        let consumer_connection = consumer_connection(&connection, &admin, &only_consumer).unwrap_or_else(|error| {
-            notes.push(format!(
-                "the connection settings in consumer.* are ignored, because they conflict with admin.*: {error}"
-            ));
-            connection.clone()
-        });
+        let consumer_connection = consumer_connection(&connection, &admin, &only_consumer).map_err(wrong("consumer."))?;
         Ok(ClientSettings {
             wait_max: connection.api_timeout,
             connection,
@@ -118,14 +106,6 @@ fn merged(base: &Properties, overrides: &Properties) -> Properties {
         merged.set(key, overrides.get(key).unwrap_or_default());
     }
     merged
-}
-
-fn is_by_duration(offset_reset: &str) -> bool {
-    offset_reset
-        .trim()
-        .strip_prefix("by_duration:")
-        .and_then(duration::parse_ms)
-        .is_some()
 }
 
 /// Removes a setting that has one of the `allowed` values, by default the first.
