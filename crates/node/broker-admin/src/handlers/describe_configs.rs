@@ -1,6 +1,7 @@
 //! DescribeConfigs: the configuration of topics, brokers, groups and client metrics, with sources and synonyms.
 
 mod canonical;
+mod urls;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -198,7 +199,7 @@ fn to_wire(config: DescribedConfig, include_synonyms: bool, include_documentatio
     let synonyms = config.synonyms.into_iter().filter(|_| include_synonyms);
     DescribeConfigsResourceResult {
         name: config.name.to_string(),
-        value: config.value.map(|value| canonical::value(config.wire_type, value)),
+        value: config.value.map(|value| canonical::value(config.wire_type, urls::mask(&value))),
         read_only: config.read_only,
         is_default: config.source == ConfigSource::Default,
         config_source: config.source.code(),
@@ -206,7 +207,7 @@ fn to_wire(config: DescribedConfig, include_synonyms: bool, include_documentatio
         synonyms: synonyms
             .map(|synonym| DescribeConfigsSynonym {
                 name: synonym.name.to_string(),
-                value: synonym.value.map(|value| match synonym.source {
+                value: synonym.value.as_deref().map(urls::mask).map(|value| match synonym.source {
                     ConfigSource::Topic | ConfigSource::Group | ConfigSource::ClientMetrics => canonical::value(config.wire_type, value),
                     _ => value,
                 }),
