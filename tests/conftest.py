@@ -4,6 +4,7 @@ import itertools
 import os
 import sys
 import pathlib
+import uuid
 
 import pytest
 
@@ -18,6 +19,18 @@ os.environ.setdefault("DOHLE_JVM_PROFILE", "test")
 
 _numbers = itertools.count(1)
 LOG_TAIL = 6000
+
+
+@pytest.fixture(scope="session", autouse=True)
+def shared_state_home(tmp_path_factory):
+    """Servers remember their data directories there, by port."""
+    os.environ["XDG_STATE_HOME"] = str(tmp_path_factory.mktemp("state"))
+
+
+@pytest.fixture(autouse=True)
+def own_state_home(monkeypatch):
+    """Tests use the same ports in their own namespaces."""
+    monkeypatch.setenv("XDG_STATE_HOME", f"{os.environ['XDG_STATE_HOME']}/{uuid.uuid4()}")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -40,7 +40,10 @@ use crate::proposer::{Proposer, Writer};
 use crate::reachability::{Reachability, Reachable};
 use crate::relocation::{Relocation, check_addresses};
 use crate::replica::{AppliedEnd, Replica, end_of};
-use crate::rpc::{self, Received, Refusal};
+use crate::rpc::append::Append;
+use crate::rpc::snapshot_chunk::SnapshotChunk;
+use crate::rpc::vote::RequestVote;
+use crate::rpc::{self, Call, Received, Refusal};
 use crate::runtime::{Runtime, Tokio};
 use crate::standby::Standby;
 use crate::standing::StandingFile;
@@ -333,6 +336,9 @@ impl<R: Runtime> Group<R> {
             Err(error) => return rpc::encode_refusal(&Refusal::invalid(error)),
         };
         if let Err(refusal) = self.identity.check(&received.header) {
+            if matches!(received.kind, Append::KIND | RequestVote::KIND | SnapshotChunk::KIND) {
+                self.identity.on_refused_voter(&received.header, &refusal);
+            }
             return rpc::encode_refusal(&refusal);
         }
         match &self.member {
@@ -347,6 +353,11 @@ impl<R: Runtime> Group<R> {
     /// The last error message from a node that rejected this one because it belongs to another cluster.
     pub fn refused(&self) -> watch::Receiver<Option<String>> {
         self.identity.refused()
+    }
+
+    /// The voter of another cluster, if any, whose group has a member with this node's id and address.
+    pub fn claimed(&self) -> watch::Receiver<Option<String>> {
+        self.identity.claimed()
     }
 
     /// Waits until this node fails, and returns the reason. It then applies no entries until a restart. Never returns after a shutdown.

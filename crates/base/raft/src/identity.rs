@@ -31,6 +31,8 @@ pub(crate) struct Identity {
     cluster: ClusterName,
     /// The last error message from a node that rejected this one because of its cluster name.
     refused: watch::Sender<Option<String>>,
+    /// The first voter of another cluster that has addressed this node as one of its own.
+    claimed: watch::Sender<Option<String>>,
 }
 
 impl Identity {
@@ -40,6 +42,7 @@ impl Identity {
             group,
             cluster,
             refused: watch::Sender::default(),
+            claimed: watch::Sender::default(),
         }
     }
 
@@ -85,6 +88,18 @@ impl Identity {
                 tracing::error!("another node rejected this node: {}", refusal.message);
             }
         }
+    }
+
+    /// Notes that a voter's request was refused.
+    pub(crate) fn on_refused_voter(&self, header: &Header, refusal: &Refusal) {
+        if refusal.reason == Refusal::FOREIGN_CLUSTER && header.to == self.node_id as i64 && self.claimed.borrow().is_none() {
+            self.claimed
+                .send_replace(Some(format!("node {} of cluster {}", header.from, header.cluster_id)));
+        }
+    }
+
+    pub(crate) fn claimed(&self) -> watch::Receiver<Option<String>> {
+        self.claimed.subscribe()
     }
 
     pub(crate) fn refused(&self) -> watch::Receiver<Option<String>> {

@@ -8,6 +8,8 @@ pub mod backoff;
 pub mod bulk;
 pub mod clock;
 #[cfg(feature = "runtime")]
+pub mod data_location;
+#[cfg(feature = "runtime")]
 pub mod handshake_gate;
 pub mod host_port;
 #[cfg(feature = "runtime")]

@@ -169,6 +169,11 @@ impl<R: Runtime> Quorum<R> {
         self.group.failed().await
     }
 
+    /// The voter of another cluster, if any, whose quorum has a member with this node's id and address.
+    pub fn claimed(&self) -> watch::Receiver<Option<String>> {
+        self.group.claimed()
+    }
+
     /// Handles a Raft request that another node sent through its [`Peers`].
     pub async fn serve(&self, request: Bytes) -> Bytes {
         self.group.serve(request).await

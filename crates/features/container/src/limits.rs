@@ -26,6 +26,9 @@ pub(crate) const REPLICATED_CREATION_DELAY: Duration = Duration::from_secs(10);
 /// The same if another broker may be running without ZooKeeper. That one tries to connect only every five seconds.
 pub(crate) const STANDALONE_REGISTRATION_DELAY: Duration = Duration::from_secs(7);
 
+/// How long an empty broker listens for its former peers before it creates a cluster without ZooKeeper. A leader calls several times in it.
+pub(crate) const PEER_CALL_WAIT: Duration = Duration::from_millis(1500);
+
 pub(crate) const DISCOVERY_RETRY: Duration = Duration::from_millis(200);
 
 /// For a probe of another broker's port, and for optional requests to ZooKeeper.

@@ -444,6 +444,16 @@ impl Broker {
         failure
     }
 
+    /// Returns the voter of another cluster that addresses this node as a member, if this node is the only one of its own cluster.
+    pub(crate) async fn claimed_while_alone(&self) -> String {
+        let mut claimed = self.state.quorum.claimed();
+        let peer = claimed.wait_for(Option::is_some).await.ok().and_then(|peer| peer.clone());
+        match peer.filter(|_| self.state.controller.is_alone()) {
+            Some(peer) => peer,
+            None => future::pending().await,
+        }
+    }
+
     /// Returns when another process has registered with this broker's id. This process should exit then.
     pub async fn superseded(&self) {
         match &self.member {

@@ -14,7 +14,9 @@ use dohle_client_core::SecurityProtocol;
 use dohle_container::zookeeper::Guard;
 use dohle_container::{InitialTopics, published_port};
 use dohle_controller_runtime::identity;
-use dohle_node_config::config::{ConfigError, Listener, Listeners, NodeConfig, Overrides, Secured, advertised, must_stay_protected};
+use dohle_node_config::config::{
+    ConfigError, Listener, Listeners, NodeConfig, Overrides, Secured, advertised, must_stay_protected, not_enforced,
+};
 use dohle_node_config::memory;
 use dohle_service::logging::Format;
 use dohle_service::process;
@@ -25,9 +27,11 @@ use thiserror::Error;
 
 use crate::spare_workers::{self, NodeRuntime};
 use crate::{Broker, StartError, log_directories};
+use earlier_data::EarlierData;
 
 mod check;
 mod container;
+mod earlier_data;
 
 const USAGE: &str = "\
 Runs a node: a broker, a controller, or both in one process (process.roles).
@@ -75,9 +79,9 @@ struct Arguments {
     help: bool,
 }
 
-/// The extra startup steps for a configuration that was written for Kafka's images or for ZooKeeper mode.
-#[derive(Default)]
+/// The startup steps beyond the node itself. Most are for a configuration that was written for Kafka's images or for ZooKeeper mode.
 struct Extras {
+    earlier_data: EarlierData,
     kafka_env: bool,
     announces_as_kafka: bool,
     topics: InitialTopics,
@@ -120,6 +124,8 @@ enum MainError {
     Start(#[from] StartError),
     #[error("{0}")]
     Companion(String),
+    #[error("{0}")]
+    EarlierData(String),
     #[error(
         "this node exits because it can no longer follow the cluster metadata: {0}. If its disk is full or broken, fix that and start the node again"
     )]
@@ -185,23 +191,25 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
         return check::run(arguments, &*companion);
     }
     let (mut config, warnings, secured) = load(&arguments)?;
+    let earlier_data = EarlierData::check(&config)?;
     logging::start(arguments.log_format, arguments.log_level.as_deref()).map_err(MainError::Logging)?;
     let disk_watch = log_directories::watch_startup(&config, Arc::new(RealDisk::default()));
     check_cluster_id(&config)?;
     process::raise_open_files_limit();
     let runtime = NodeRuntime::start(config.log_dirs.len()).map_err(MainError::Runtime)?;
     let mut extras = Extras {
+        earlier_data,
+        kafka_env: false,
         announces_as_kafka: arguments.announces_as_kafka,
-        ..Extras::default()
+        topics: InitialTopics::default(),
+        guard: None,
     };
     if !runtime.block_on(container::find_cluster(&mut config, &mut arguments, secured.is_some(), &mut extras))? {
         return Ok(());
     }
+    extras.earlier_data.check_volume(&config)?;
     tracing::info!("{}", first_line(&config));
-    if let Some(limit) = memory::limit() {
-        let (mebibytes, percent) = (limit >> 20, memory::budget(100));
-        tracing::info!("the cgroup limits memory to {mebibytes} MiB, so the default memory budgets are reduced to {percent}%");
-    }
+    log_memory_limit();
     let ignored = match setup {
         Some(setup) => {
             setup.write_users(&config)?;
@@ -232,6 +240,13 @@ fn run(arguments: Vec<OsString>, companion: Box<dyn Companion>, began: Instant) 
     outcome
 }
 
+fn log_memory_limit() {
+    if let Some(limit) = memory::limit() {
+        let (mebibytes, percent) = (limit >> 20, memory::budget(100));
+        tracing::info!("the cgroup limits memory to {mebibytes} MiB, so the default memory budgets are reduced to {percent}%");
+    }
+}
+
 /// The first log line, with node id, cluster and data directories. New directories are marked, so that an unmounted volume is noticed.
 fn first_line(config: &NodeConfig) -> String {
     let described = config.log_dirs.iter().map(|dir| {
@@ -256,6 +271,12 @@ fn first_line(config: &NodeConfig) -> String {
 }
 
 fn load(arguments: &Arguments) -> Result<(NodeConfig, Vec<String>, Option<Secured>), ConfigError> {
+    let loaded = load_in_mode(arguments)?;
+    not_enforced::check(loaded.0.values.as_map())?;
+    Ok(loaded)
+}
+
+fn load_in_mode(arguments: &Arguments) -> Result<(NodeConfig, Vec<String>, Option<Secured>), ConfigError> {
     let file = arguments.properties.as_deref();
     if let Some(secrets) = &arguments.secrets {
         if arguments.join.is_some() {
@@ -309,8 +330,7 @@ async fn serve(
     extras: Extras,
     disk_watch: Option<StartupWatch>,
 ) -> Result<(), MainError> {
-    let data: Vec<String> = config.log_dirs.iter().map(|dir| dir.display().to_string()).collect();
-    let data = data.join(", ");
+    let data = Vec::from_iter(config.log_dirs.iter().map(|dir| dir.display().to_string())).join(", ");
     let node_id = config.node_id;
     let broker = tokio::select! {
         started = Broker::start(config.clone()) => started?,
@@ -321,6 +341,7 @@ async fn serve(
         }
     };
     drop(disk_watch);
+    extras.earlier_data.record_start();
     if let Some(secured) = secured.clone() {
         keep_token_current(&broker, secured);
     }
@@ -357,12 +378,17 @@ async fn serve(
         // Exit without a controlled shutdown, which needs the quorum. Other brokers can then take over at once.
         failure = broker.failed() => return Err(MainError::Quorum(failure)),
         () = broker.superseded() => return Err(MainError::Superseded(node_id)),
+        error = extras.earlier_data.claimed(&broker, &config) => return Err(error),
         Some(error) = second_cluster(extras.guard, &config) => return Err(error.into()),
     };
     tracing::info!("{name}: stopping; a second signal ends the process at once");
     stop.exit_on_next();
     drop(ready_file);
     companion.shutdown().await;
+    shut_down(broker).await
+}
+
+async fn shut_down(broker: Broker) -> Result<(), MainError> {
     let abandoned = broker.shutdown().await;
     tracing::info!("stopped");
     match abandoned {

@@ -7,8 +7,9 @@
 //! A broker that is configured by a file grants that only if its settings imply other brokers.
 //!
 //! A broker that is configured by a file does not depend on the roster: with data it always starts, and without it creates a cluster if
-//! ZooKeeper is unusable, unless `zookeeper.standalone.broker.id` names another broker.
+//! ZooKeeper is unusable, unless `zookeeper.standalone.broker.id` names another broker, or a former peer calls its controller port.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -58,6 +59,8 @@ struct Search<'a> {
     fallback: Option<Discovered>,
     /// Whether this broker may create a cluster without ZooKeeper. Never once it has seen another broker.
     may_create_alone: bool,
+    /// The former peer that has called this broker's controller port.
+    caller: Option<IpAddr>,
 }
 
 enum Step {
@@ -145,6 +148,7 @@ impl<'a> Search<'a> {
             moved: None,
             create_after: None,
             fallback: None,
+            caller: None,
             may_create_alone: is_from_file && !names_other_standalone_broker(config),
         };
         search.fallback = node_id.filter(|_| has_data).map(|id| search.unlisted(id));
@@ -172,11 +176,18 @@ impl<'a> Search<'a> {
     }
 
     /// Starts a broker of a file without the roster. `None` if it has to wait.
-    fn without_roster(&self, reason: &str, waited: Duration) -> Option<Discovered> {
+    async fn without_roster(&mut self, reason: &str, waited: Duration) -> Option<Discovered> {
         if self.has_data {
             return self.is_from_file.then(|| self.unlisted(self.config.node_id));
         }
         if !self.may_create_alone || (self.implies_other_brokers() && waited < limits::REPLICATED_CREATION_DELAY) {
+            return None;
+        }
+        if let Some(address) = &self.address {
+            self.caller = listener::first_caller(self.config, address.port).await;
+        }
+        if self.caller.is_some() {
+            self.may_create_alone = false;
             return None;
         }
         let text = format!("this broker creates a cluster of its own, because it cannot look for other brokers in ZooKeeper: {reason}");
@@ -243,9 +254,10 @@ impl<'a> Search<'a> {
                     return Ok(self.unlisted(self.config.node_id));
                 }
                 Step::Conflict(message) => bail!("zookeeper.connect={}: {message}", self.ensemble),
-                Step::Unusable(reason) => match self.without_roster(&reason, began.elapsed()) {
-                    Some(found) => return Ok(found),
-                    None => format!("ZooKeeper, where the brokers find each other ({reason})"),
+                Step::Unusable(reason) => match (self.without_roster(&reason, began.elapsed()).await, self.caller) {
+                    (Some(found), _) => return Ok(found),
+                    (None, Some(peer)) => format!("ZooKeeper, to rejoin the cluster that calls this broker from {peer} ({reason})"),
+                    (None, None) => format!("ZooKeeper, where the brokers find each other ({reason})"),
                 },
             };
             if began.elapsed() >= self.timeout() {
@@ -359,6 +371,9 @@ impl<'a> Search<'a> {
                 "broker {other}, which is running but not listed in the znode {} (if ZooKeeper lost its data, restart that broker first)",
                 Roster::path(self.ensemble)
             )));
+        }
+        if let Some(peer) = self.caller {
+            return Ok(Some(format!("the broker at {peer}, which has called this one, to register")));
         }
         let delay = self.creation_delay();
         let is_early = roster.members.is_empty() && now < *self.create_after.get_or_insert(now + delay);

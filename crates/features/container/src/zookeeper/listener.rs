@@ -1,13 +1,16 @@
 //! The controller listener that a broker gets in ZooKeeper mode. It has the interface and the security of the inter-broker listener.
 
 use std::io::ErrorKind;
-use std::net::TcpListener;
+use std::net::{IpAddr, TcpListener};
 
 use dohle_client_core::LoginModules;
 use dohle_node_config::config::{Endpoint, Listener, NodeConfig};
+use dohle_service::listener::bind_dual_stack;
 use dohle_text::setting::list;
+use tokio::time::timeout;
 
 use crate::host::host_name;
+use crate::limits;
 
 const NAME: &str = "QUORUM";
 const MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
@@ -34,6 +37,16 @@ pub(super) fn is_in_use(config: &NodeConfig, port: u16) -> bool {
     let host = inter_broker(config).bind.host.clone();
     let mut addresses = Endpoint { host, port }.socket_addresses().into_iter().flatten();
     addresses.any(|address| TcpListener::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse))
+}
+
+/// The address of a process that connects to this controller port within [`limits::PEER_CALL_WAIT`]. Only a quorum that has had this
+/// broker knows the port.
+pub(super) async fn first_caller(config: &NodeConfig, port: u16) -> Option<IpAddr> {
+    let host = inter_broker(config).bind.host.clone();
+    let addresses = Endpoint { host, port }.socket_addresses().ok()?;
+    let listener = bind_dual_stack(&*addresses).await.ok()?;
+    let (_, peer) = timeout(limits::PEER_CALL_WAIT, listener.accept()).await.ok()?.ok()?;
+    Some(peer.ip().to_canonical())
 }
 
 /// Whether only this machine can reach the listener.
