@@ -198,6 +198,45 @@ def test_a_copy_waits_for_zookeeper_and_then_joins_the_broker_that_did_not(lapto
     poll("two brokers", lambda: laptop.brokers() == ["0", "1"], TIMEOUT_S, process=first.process)
 
 
+def test_an_empty_broker_0_does_not_serve_beside_its_former_peers(laptop: Laptop) -> None:
+    keeper = laptop.start(KEEPER).wait_for()
+    first = laptop.start(BROKER).wait_for("registered in ZooKeeper")
+    peers = [laptop.start_copy(f"broker.id={n}", f"port={9092 + n}", f"log.dirs=data-{n}").wait_for() for n in (1, 2)]
+    quorum = "bin/kafka-metadata-quorum.sh --bootstrap-server localhost:9092 describe --replication"
+    poll("three voters", lambda: laptop.run(quorum).count("Follower") == 2, TIMEOUT_S)
+    first.stop()
+    keeper.stop()
+    shutil.rmtree(laptop.folder / "dohle-data")
+    laptop.start(BROKER).wait_for("to rejoin the cluster that calls this broker").stop()
+    # Its peers call only after it has formed a cluster.
+    for peer in peers:
+        peer.process.send_signal(signal.SIGSTOP)
+    alone = laptop.start(BROKER).wait_for()
+    for peer in peers:
+        peer.process.send_signal(signal.SIGCONT)
+    assert "has it as a member" in alone.failure()
+    assert "has it as a member" in laptop.start(BROKER).failure()
+
+
+@pytest.mark.parametrize(("line", "data"), [(KEEPER, "dohle-keeper-data"), ("bin/kafka-server-start.sh", "dohle-data")])
+def test_a_server_does_not_start_empty_in_another_directory(laptop: Laptop, line: str, data: str) -> None:
+    elsewhere = f"env --chdir=elsewhere {line}"
+    laptop.run("mkdir elsewhere && ln -s ../bin ../config elsewhere")
+    laptop.start(line).wait_for().stop()
+    assert (laptop.folder / data).stat().st_mode & 0o027 == 0
+    assert f"has left its data in {laptop.folder / data}" in laptop.start(elsewhere).failure()
+    laptop.start(line).wait_for().stop()
+    shutil.rmtree(laptop.folder / data)
+    laptop.start(elsewhere).wait_for()
+
+
+def test_a_single_node_does_not_start_empty_without_its_volume(laptop: Laptop) -> None:
+    line = f"bin/kafka-server-start.sh --data-dir {laptop.folder}/volume/data"
+    laptop.run("mkdir volume")
+    laptop.start(f"unshare --mount sh -ec 'mount -t tmpfs none volume; exec {line}'").wait_for().stop()
+    assert "is not mounted" in laptop.start(line).failure()
+
+
 def test_a_voter_whose_controller_port_is_taken_exits(laptop: Laptop) -> None:
     keeper = laptop.start(KEEPER).wait_for()
     laptop.start(BROKER).wait_for("registered in ZooKeeper")

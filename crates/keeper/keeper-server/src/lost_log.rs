@@ -1,14 +1,15 @@
 //! Notices at a start that the log is missing, as when the volume of `dataLogDir` is not mounted.
 //!
-//! ZooKeeper starts without its transaction logs, so keeper does too, unless `db.autocreate` is false. It is never silent about it: a marker
-//! in `dataDir` shows that there was a log.
+//! ZooKeeper falls back to its last snapshot then, but keeper would have nothing. A marker in `dataDir` shows that the member has been in an
+//! ensemble. With it and without a log, the member only copies from others, unless the operator has created the file `initialize`.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use dohle_raft::{VOTE_FILE, has_log};
+use dohle_raft::{Leader, has_log};
 use dohle_storage::{Disk, RealDisk};
 use thiserror::Error;
+use tokio::sync::watch;
 
 use crate::config::KeeperConfig;
 use crate::server::{DIR, LOG_DIR};
@@ -27,7 +28,7 @@ pub enum LostLogError {
     )]
     Misplaced { found: PathBuf, expected: PathBuf },
     #[error(
-        "{0}, and db.autocreate is false. Mount its volume, correct dataLogDir, or restore a backup. To start without any znodes, create \
+        "{0}. Mount its volume, correct dataLogDir, or restore a backup. To start without any znodes, create \
          the file {INITIALIZE} in dataDir"
     )]
     Missing(String),
@@ -57,46 +58,54 @@ pub(crate) fn check(config: &KeeperConfig) -> Result<bool, LostLogError> {
     if has_log(&found).unwrap_or(false) {
         return Err(LostLogError::Misplaced { found, expected });
     }
-    let may_form = config.creates_database || initialize_files(config).iter().any(|path| path.exists());
-    // A member that has not been sent its first entry yet has only the vote file.
-    let before = fs::read(marker(config)).ok().filter(|_| !expected.join(VOTE_FILE).exists());
-    let Some(before) = before else { return Ok(may_form) };
+    if initialize_files(config).iter().any(|path| path.exists()) {
+        return Ok(true);
+    }
+    let Ok(before) = fs::read(marker(config)) else {
+        return Ok(config.creates_database);
+    };
     let lost = format!(
         "this member last ran with a log in {}, but {} has none",
         String::from_utf8_lossy(&before).trim_end(),
         config.data_log_dir.display()
     );
     let has_peers = config.roster.members.keys().any(|number| *number != config.member);
-    match (has_peers, may_form) {
-        (false, false) => return Err(LostLogError::Missing(lost)),
-        (false, true) => tracing::error!(
-            "{lost}. Keeper starts without any znodes. If a volume is not mounted, stop keeper and mount it. db.autocreate=false prevents \
-             such a start"
-        ),
-        (true, false) => tracing::warn!("{lost}. It copies the data from its ensemble"),
-        (true, true) => tracing::error!(
-            "{lost}. It copies the data from its ensemble, but a majority without logs forms a new, empty one if the others are down. \
-             db.autocreate=false prevents that"
-        ),
+    if !has_peers {
+        return Err(LostLogError::Missing(lost));
     }
-    Ok(may_form)
+    tracing::warn!("{lost}. It copies the data from its ensemble");
+    Ok(false)
 }
 
-/// Call it once the log is open. A failure is only logged, because `dataDir` may be read-only.
-pub(crate) fn record_start(config: &KeeperConfig) {
-    for path in initialize_files(config) {
+/// Call it once the log is open. A member without a log gets the marker from the returned task, once it knows of a leader.
+pub(crate) fn record_start(config: &KeeperConfig, mut leader: watch::Receiver<Option<Leader>>) -> impl Future<Output = ()> + use<> {
+    let (marker, log) = (marker(config), log_in(&config.data_log_dir));
+    let mut used_up = Vec::from_iter(initialize_files(config).into_iter().filter(|path| path.exists()));
+    if !used_up.is_empty() {
+        // The operator has given up the old log.
+        used_up.insert(0, marker.clone());
+    }
+    for path in used_up {
         if let Err(error) = fs::remove_file(&path)
             && path.exists()
         {
-            tracing::warn!(
-                "cannot remove {}, so it also allows later starts without data: {error}",
-                path.display()
-            );
+            tracing::warn!("cannot remove {}, so it also applies to later starts: {error}", path.display());
         }
     }
-    let marker = marker(config);
-    if let Err(error) = write_marker(&marker, &log_in(&config.data_log_dir)) {
-        tracing::warn!("cannot write {}, so a missing log will not be noticed: {error}", marker.display());
+    let has_log = has_log(&RealDisk::new(), &log).unwrap_or(false);
+    // A failure is only logged, because `dataDir` may be read-only.
+    let write = move || {
+        if let Err(error) = write_marker(&marker, &log) {
+            tracing::warn!("cannot write {}, so a missing log will not be noticed: {error}", marker.display());
+        }
+    };
+    if has_log {
+        write();
+    }
+    async move {
+        if !has_log && leader.wait_for(Option::is_some).await.is_ok() {
+            tokio::task::spawn_blocking(write);
+        }
     }
 }
 

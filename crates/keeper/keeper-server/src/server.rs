@@ -101,7 +101,8 @@ impl KeeperServer {
             Some(known) => refuse_other_members(&config, known, group.was_alone() && service.roster().is_none())?,
             None => form_or_wait(&config, may_form, &group, &directory, &service).await,
         }
-        lost_log::record_start(&config);
+        let mut tasks = JoinSet::new();
+        tasks.spawn(lost_log::record_start(&config, group.watch_leader()));
         let leadership = Leadership {
             service: Arc::clone(&service),
             config: Arc::clone(&config),
@@ -116,7 +117,6 @@ impl KeeperServer {
                 directory: Arc::clone(&directory),
             },
         };
-        let mut tasks = JoinSet::new();
         tasks.spawn(leadership.run());
         tasks.spawn(report(Arc::clone(&service), Arc::clone(&config)));
         tasks.spawn(supervise_disk(disk, Arc::clone(&group), Arc::clone(&service)));
@@ -235,8 +235,8 @@ async fn form_or_wait(config: &KeeperConfig, may_form: bool, group: &Group, dire
         }
         None if !may_form => {
             tracing::warn!(
-                "this member has no data, and waits for an ensemble that has some, because db.autocreate is false. To form a new \
-                 ensemble, create the file initialize in dataDir, and start again"
+                "this member has no data, and waits for an ensemble that has some, because it has been in one or db.autocreate is \
+                 false. To form a new ensemble, create the file initialize in dataDir, and start again"
             );
             service.join();
         }

@@ -2,10 +2,11 @@
 
 use std::ffi::OsString;
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 
+use dohle_service::data_location::DataLocation;
 use dohle_service::logging::{self, Filter, Format};
 use dohle_service::process;
 use dohle_service::signals::{Hangup, Signals};
@@ -40,6 +41,8 @@ enum MainError {
     Start(#[from] StartError),
     #[error("this member failed: {0}")]
     Failed(String),
+    #[error("dataDir: {0}")]
+    EarlierData(String),
 }
 
 /// The arguments after `dohle zookeeper start`.
@@ -100,10 +103,12 @@ fn run(arguments: impl IntoIterator<Item = OsString>, began: Instant) -> Result<
 async fn serve(config: KeeperConfig, outlives_terminal: bool, began: Instant) -> Result<(), MainError> {
     let mut signals = Signals::listen(if outlives_terminal { Hangup::Ignore } else { Hangup::Receive })?;
     let (member, data) = (config.member, config.data_dir.display().to_string());
+    let location = check_location(&config).map_err(MainError::EarlierData)?;
     let server = tokio::select! {
         started = KeeperServer::start(config) => started?,
         _ = signals.recv() => return Ok(()),
     };
+    location.iter().for_each(DataLocation::record);
     let addresses: Vec<String> = server.addresses().iter().map(ToString::to_string).collect();
     // Standard output may be closed.
     let _ = writeln!(
@@ -121,6 +126,19 @@ async fn serve(config: KeeperConfig, outlives_terminal: bool, began: Instant) ->
         ended = server.shutdown() => Ok(ended?),
         _ = signals.recv() => Ok(()),
     }
+}
+
+/// Fails if `dataDir` is empty because the working directory has changed, or because its volume is not mounted.
+fn check_location(config: &KeeperConfig) -> Result<Option<DataLocation>, String> {
+    let address = config.client.as_ref().or(config.secure.as_ref().map(|secure| &secure.address));
+    let port = address.map(|address| address.port).filter(|port| *port != 0);
+    let location = port.and_then(|port| DataLocation::of(&format!("keeper-{}-{port}", config.member), &config.data_dir));
+    if let Some(location) = &location {
+        let has_data = |dir: &Path| dir.join(crate::server::DIR).exists();
+        location.check_working_directory(has_data)?;
+        location.check_volume(has_data)?;
+    }
+    Ok(location)
 }
 
 /// `None` means `--help`.
@@ -152,8 +170,6 @@ fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Option<Argumen
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
 
     #[test]

@@ -40,7 +40,7 @@ pub(super) fn read_auth(raw: &mut RawConfig, options: &JavaOptions, read: ReadFi
         x509_super_user: raw.text("X509AuthenticationProvider.superUser").map(str::to_owned),
         any_sasl_user: raw.text("letAnySaslUserDoX").map(str::to_owned),
         required_schemes: Vec::new(),
-        allow_sasl_failed_clients: raw.switch("allowSaslFailedClients"),
+        allow_sasl_failed_clients: raw.flag("allowSaslFailedClients", false),
         skip_acl: skip_acl(raw),
     };
     if is_jaas_valid {
@@ -68,7 +68,7 @@ fn providers(raw: &mut RawConfig) -> Vec<&'static str> {
             Some("DigestAuthenticationProvider" | "IPAuthenticationProvider") => {}
             _ => {
                 let reason = format!("keeper has only the SASL, X509, Digest and IP providers of {PROVIDER_PACKAGE}*");
-                raw.unenforced(&format!("authProvider.{name}"), reason);
+                raw.refuse(&format!("authProvider.{name}"), reason);
             }
         }
     }
@@ -89,7 +89,7 @@ fn skip_acl(raw: &mut RawConfig) -> bool {
 fn required_schemes(raw: &mut RawConfig, auth: &AuthConfig) -> Vec<String> {
     const ENFORCE: &str = "enforce.auth.enabled";
     const SCHEMES: &str = "enforce.auth.schemes";
-    let (key, list) = match (raw.switch(REQUIRE_SASL), raw.switch(ENFORCE)) {
+    let (key, list) = match (raw.flag(REQUIRE_SASL, false), raw.flag(ENFORCE, false)) {
         (true, _) => (REQUIRE_SASL, "sasl"),
         (false, true) => (SCHEMES, raw.text(SCHEMES).unwrap_or_default()),
         (false, false) => {
@@ -148,7 +148,7 @@ fn jaas_section(raw: &mut RawConfig, read: ReadFile<'_>) -> Option<Section> {
     let name = raw.text(JAAS_SECTION).unwrap_or("Server").to_owned();
     let Some(path) = raw.text(JAAS_FILE) else {
         if raw.has(JAAS_SECTION) {
-            raw.unenforced(
+            raw.refuse(
                 JAAS_SECTION,
                 format!("-D{JAAS_FILE}=FILE must name the JAAS file with this section"),
             );

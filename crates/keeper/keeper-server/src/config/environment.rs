@@ -87,7 +87,7 @@ pub(super) fn check_scripts(raw: &mut RawConfig, config: &Path, options: &JavaOp
                 format!("{script} sets -D{name}, but keeper does not run this script: export its variables, or use the configuration file");
             if keys::is_protection(key) && !keys::is_off(value) {
                 raw.faults.push(text);
-            } else if matches!(keys::look_up(key), Known::Here | Known::Missing(_) | Known::Unenforced(_)) {
+            } else if matches!(keys::look_up(key), Known::Here | Known::Missing(_)) {
                 raw.warnings.push(text);
             }
         }

@@ -14,9 +14,6 @@ pub(super) enum Known {
     Idle,
     /// Asks for what keeper cannot do, and would be missed. Says what that is.
     Missing(&'static str),
-    /// A security setting that keeper lacks. It is refused as a `-D` option. In the file it gets a warning, so that ZooKeeper's
-    /// own files work.
-    Unenforced(&'static str),
     /// Has no effect on keeper, for a reason that the operator should know.
     Ineffective(&'static str),
     /// The nearest known key, if one is near.
@@ -276,10 +273,8 @@ pub(super) fn look_up(key: &str) -> Known {
     let reason_in = |table: &[(&str, &'static str)]| table.iter().find(|(name, _)| is_named(name, key)).map(|(_, reason)| *reason);
     if is_in(HERE) || TlsKeys::CLIENT.contains(key) || TlsKeys::QUORUM.contains(key) {
         Known::Here
-    } else if let Some(reason) = reason_in(MISSING) {
+    } else if let Some(reason) = reason_in(MISSING).or(reason_in(UNENFORCED)) {
         Known::Missing(reason)
-    } else if let Some(reason) = reason_in(UNENFORCED) {
-        Known::Unenforced(reason)
     } else if let Some(reason) = reason_in(INEFFECTIVE) {
         Known::Ineffective(reason)
     } else if is_in(DONE) {

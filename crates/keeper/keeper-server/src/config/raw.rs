@@ -77,9 +77,8 @@ impl RawConfig {
                     .push(format!("{origin}: {shown} is a ZooKeeper setting that keeper ignores"));
             }
             Known::Ineffective(reason) => return self.warnings.push(format!("{origin}: {shown} is ignored: {reason}")),
-            Known::Missing(_) | Known::Unenforced(_) if keys::is_harmless(&key, &value.text) => return,
-            Known::Unenforced(reason) if !value.is_option => return self.warnings.push(format!("{origin}: {shown} is ignored: {reason}")),
-            Known::Missing(reason) | Known::Unenforced(reason) => self.faults.push(format!("{origin}: {shown} cannot be used: {reason}")),
+            Known::Missing(_) if keys::is_harmless(&key, &value.text) => return,
+            Known::Missing(reason) => self.faults.push(format!("{origin}: {shown} cannot be used: {reason}")),
             // Without its peers a member would serve alone, or count another majority than they do.
             Known::No(_) if keys::resembles_member(&key) && MemberAddresses::parse(&value.text).is_ok() => {
                 let fault = format!("{origin}: {shown} is not a known key, so this member would be left out: write server.N, or remove it");
@@ -155,15 +154,6 @@ impl RawConfig {
         self.warnings.push(format!("{text}: {what}"));
     }
 
-    /// Notes a security setting that keeper cannot apply: see [`Known::Unenforced`].
-    pub(super) fn unenforced(&mut self, key: &str, why: impl Display) {
-        if self.values.get(key).is_some_and(|value| value.is_option) {
-            self.refuse(key, why);
-        } else {
-            self.warn(key, format!("this is ignored: {why}"));
-        }
-    }
-
     fn describe(&self, key: &str) -> String {
         let described = match self.values.get(key) {
             Some(Value { origin, .. }) if key.ends_with("assword") => format!("{origin}: {key}"),
@@ -186,15 +176,6 @@ impl RawConfig {
                 None
             }
         }
-    }
-
-    /// A security flag that ZooKeeper reads as a system property, so that it takes an empty value for `false`.
-    pub(super) fn switch(&mut self, key: &str) -> bool {
-        if self.has(key) && self.text(key).is_none() {
-            self.unenforced(key, "it must be true or false");
-            return false;
-        }
-        self.flag(key, false)
     }
 
     pub(super) fn flag(&mut self, key: &str, default: bool) -> bool {

@@ -114,10 +114,8 @@ fn quorum_tls(raw: &mut RawConfig, is_ensemble: bool, read: ReadFile<'_>) -> Opt
     }
     let tls = is_ensemble.then(|| QuorumTls::read(raw, read)).flatten();
     for key in ["ssl.quorum.crl", "ssl.quorum.ocsp"] {
-        match raw.text(key).is_some_and(|value| !is_off(value)) {
-            true if tls.as_ref().is_some_and(|tls| tls.connects_with_tls) => raw.refuse(key, NO_REVOCATION),
-            true => raw.unenforced(key, NO_REVOCATION),
-            false => {}
+        if raw.text(key).is_some_and(|value| !is_off(value)) {
+            raw.refuse(key, NO_REVOCATION);
         }
     }
     if let Some(key) = SASL.into_iter().find(|key| raw.text(key).is_some() && raw.flag(key, false)) {

@@ -146,6 +146,8 @@ fn protection_that_would_be_missing_is_refused() {
         assert_refused(with_options("", &format!("-Dzookeeper.{options}")), reason);
     }
     assert_refused(with_options("zookeeper.sslQuorum=true", ""), "write sslQuorum");
+    assert_refused(with_options("authProvider.1=com.example.Ldap", ""), "keeper has only the SASL");
+    assert_refused(with_options("audit.enable=true", ""), "no audit log");
 }
 
 #[test]
@@ -153,8 +155,6 @@ fn security_settings_without_effect_are_named() {
     for (lines, options, warning) in [
         ("requireClientAuthScheme=sasl", "", "unless sessionRequireClientSASLAuth=true"),
         ("enforce.auth.schemes=sasl", "", "unless enforce.auth.enabled=true"),
-        ("authProvider.1=com.example.Ldap", "", "this is ignored"),
-        ("audit.enable=true", "", "no audit log"),
         ("SASLAuthenticationProvider.superPassword=hidden", "", "user_super"),
         ("ssl.quorum.enabled=true", "", "sslQuorum=true"),
         ("portUnification=true", "", "accepts only plaintext"),
@@ -195,19 +195,21 @@ fn an_option_in_a_script_is_found_however_it_is_quoted() {
 }
 
 #[test]
-fn a_flag_may_be_empty_only_where_zookeeper_accepts_that() {
-    for key in ["sslQuorum", "portUnification"] {
+fn an_empty_security_flag_is_refused() {
+    for key in [
+        "sslQuorum",
+        "portUnification",
+        "sessionRequireClientSASLAuth",
+        "enforce.auth.enabled",
+    ] {
         assert_refused(with_options(&format!("{key}="), ""), "true or false");
-    }
-    for key in ["sessionRequireClientSASLAuth", "enforce.auth.enabled"] {
-        assert_warns(with_options(&format!("{key}="), ""), "this is ignored");
         assert_refused(with_options("", &format!("-Dzookeeper.{key}=")), "true or false");
     }
 }
 
 #[test]
-fn revocation_checks_are_refused_only_if_tls_is_on() {
-    assert_warns(with_options("ssl.quorum.ocsp=true", ""), "certificate revocation");
+fn zookeepers_revocation_checks_are_refused() {
+    assert_refused(with_options("ssl.quorum.ocsp=true", ""), "certificate revocation");
     let with_tls = format!("ssl.quorum.ocsp=true\nsslQuorum=true\n{STORES}");
     assert_refused(with_options(&with_tls, ""), "certificate revocation");
 }

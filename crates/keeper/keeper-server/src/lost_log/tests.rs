@@ -51,7 +51,7 @@ impl Member {
 
     async fn wait_for_log(&self) {
         let copied = async {
-            while !self.has_log() {
+            while !self.has_log() || !self.path("data/keeper").join(MARKER).exists() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
@@ -76,12 +76,12 @@ async fn a_log_in_data_dir_is_not_passed_over_for_a_new_data_log_dir() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_single_member_without_its_log_needs_the_operators_word_if_it_is_strict() {
+async fn a_single_member_without_its_log_needs_the_operators_word() {
     let member = Member::new(1);
-    member.run("log", STRICT).await;
+    member.run("log", "").await;
     member.rename("log", "unmounted");
     for log_dir in ["log", "data"] {
-        let refusal = member.refusal(log_dir, STRICT).await;
+        let refusal = member.refusal(log_dir, "").await;
         assert!(
             refusal.contains("last ran with a log") && refusal.contains("initialize"),
             "{refusal}"
@@ -89,18 +89,16 @@ async fn a_single_member_without_its_log_needs_the_operators_word_if_it_is_stric
     }
     assert!(!member.path("log").exists());
     member.rename("unmounted", "log");
-    member.run("log", STRICT).await;
+    member.run("log", "").await;
 
     fs::remove_dir_all(member.path("log")).unwrap();
     fs::write(member.path("data/initialize"), "").unwrap();
-    member.run("log", STRICT).await;
+    member.run("log", "").await;
     fs::remove_dir_all(member.path("log")).unwrap();
     assert!(
-        member.refusal("log", STRICT).await.contains("last ran with a log"),
+        member.refusal("log", "").await.contains("last ran with a log"),
         "the file counts once"
     );
-    // As ZooKeeper does.
-    member.run("log", "").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -117,14 +115,16 @@ async fn a_member_without_the_marker_starts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_strict_ensemble_without_logs_waits_for_its_volumes() {
+async fn an_ensemble_without_logs_waits_for_its_volumes() {
     let members = [1, 2, 3].map(Member::new);
     let ports = [1, 2, 3].map(|number| (number, TcpListener::bind("127.0.0.1:0").unwrap()));
     let servers = ports.map(|(number, port)| format!("server.{number}={}:{number}\n", port.local_addr().unwrap()));
-    let lines = servers.concat() + STRICT;
+    let lines = servers.concat();
+    // A restart before the ensemble has formed is no loss.
+    members[0].run("log", &lines).await;
+    assert!(check(&members[0].config("log", &lines)).unwrap());
     let mut running = Vec::new();
     for member in &members {
-        fs::write(member.path("data/initialize"), "").unwrap();
         running.push(member.start("log", &lines).await.unwrap());
     }
     for member in &members {
@@ -136,6 +136,8 @@ async fn a_strict_ensemble_without_logs_waits_for_its_volumes() {
     members.iter().for_each(|member| member.rename("log", "unmounted"));
 
     for member in &members[1..] {
+        // What a start leaves in the empty mount point must not hide the loss from the next one.
+        member.run("log", &lines).await;
         running.push(member.start("log", &lines).await.unwrap());
     }
     // A majority that may form an ensemble does so within this time.
