@@ -399,6 +399,28 @@ def test_a_snapshot_of_a_running_node_does_not_delete_later_uploads(own: Callabl
     assert log.objects() == before
 
 
+def test_a_snapshot_that_takes_over_the_store_sets_later_uploads_aside(own: Callable[..., TieredNode]) -> None:
+    first = own("first", **{"remote.log.backup.interval.ms": 3_600_000}).start()
+    log = Topic(first, "t")
+    log.write_segments(1)
+    copy = own("copy", **{"remote.log.storage.url": f"file://{first.store}"})
+    first.process.send_signal(signal.SIGSTOP)
+    os.waitpid(first.process.pid, os.WUNTRACED)
+    shutil.copytree(first.data, copy.data)
+    first.process.send_signal(signal.SIGCONT)
+    known = set(first.store.glob("topics/*/0/*.log"))
+    log.write(range(11, 31))
+    log.wait_until_tiered(30)
+    first.kill()
+    later = {path: path.read_bytes() for path in first.store.glob("topics/*/0/*.log") if path not in known}
+    other = Partition(copy.start().address, "t")
+    other.write(range(111, 141))
+    wait("the partition is swept", lambda: not any(path.exists() for path in later))
+    assert later and {path: path.with_name(f"set-aside-{path.name}").read_bytes() for path in later} == later
+    assert other.read() == [*range(11), *range(111, 141)]
+    assert "were set aside" in copy.said()
+
+
 def test_the_file_of_an_upload_that_was_killed_is_deleted(own: Callable[..., TieredNode]) -> None:
     node = own()
     left = node.store / "topics/deleted/0/object.log#1"

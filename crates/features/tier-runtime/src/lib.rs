@@ -26,6 +26,7 @@ mod reported_starts;
 mod search;
 pub mod seed;
 mod service;
+mod set_aside;
 mod slice_cache;
 mod sweep;
 mod upload;

@@ -144,7 +144,7 @@ impl TieredStorage {
             return;
         };
         if !matches!(timeout(limits::LAST_TOKEN_TIME_MAX, self.replace_token(token)).await, Ok(Ok(()))) {
-            tracing::warn!("stopping without a new token in the store: an older copy of the disks would delete the last uploads");
+            tracing::warn!("stopping without a new token in the store: an older copy of the disks would set the last uploads aside");
         }
     }
 

@@ -578,7 +578,7 @@ impl PartitionTask {
             && let Some(_permit) = permit.or_else(|| Arc::clone(&self.tier.sweeps).try_acquire_owned().ok())
         {
             let is_pending = |id: &ObjectId| self.inbox.obsolete.lock().contains_key(id);
-            let may_lack_objects = self.tier.sweep(self.partition, is_pending).await?;
+            let may_lack_objects = self.tier.sweep(replica, is_pending).await?;
             if may_lack_objects {
                 self.repairs.suspect_loss();
             }

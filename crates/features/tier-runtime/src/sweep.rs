@@ -4,6 +4,7 @@ use dohle_metadata::config::tiering::is_tiered;
 use dohle_metadata::controller::log_starts::Retention;
 use dohle_metadata::record::TierRemovalRecord;
 use dohle_protocol::id::{LeaderEpoch, Offset, TopicId};
+use dohle_replication_runtime::LocalReplica;
 use dohle_tier::{Chain, Kind, Missing, ObjectId, Pointer, partition_prefix, topic_prefix};
 
 use crate::error::TierError;
@@ -30,7 +31,8 @@ impl TieredStorage {
     /// Deletes the partition's garbage, except what `is_spared`. Any broker may do this: outdated metadata only spares more.
     ///
     /// Returns whether the store has fewer objects than the chain may name.
-    pub(crate) async fn sweep(&self, partition: PartitionId, is_spared: impl Fn(&ObjectId) -> bool) -> Result<bool, TierError> {
+    pub(crate) async fn sweep(&self, replica: &LocalReplica, is_spared: impl Fn(&ObjectId) -> bool) -> Result<bool, TierError> {
+        let partition = (replica.topic_id, replica.partition);
         let image = self.node.quorum.image();
         let state = image.topic_by_id(partition.0).and_then(|topic| topic.partitions.get(&partition.1));
         let Some(epoch) = state.map(|state| state.leader_epoch) else {
@@ -63,7 +65,10 @@ impl TieredStorage {
                     present += u64::from(matches!(id.kind, Kind::Data | Kind::Cleaned) && id.sequence <= pointer.sequence);
                 } else {
                     assert!(pointer.head.is_none_or(|head| head.id != id), "the committed head is never garbage");
-                    garbage.push(object.name);
+                    match self.release(replica, &mut chain, id).await {
+                        Ok(may_delete) => garbage.extend(may_delete.then_some(object.name)),
+                        Err(error) => outcome = outcome.and(Err(error)),
+                    }
                 }
             }
             outcome = outcome.and(self.delete(&garbage, drop).await);
