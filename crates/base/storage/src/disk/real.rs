@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::ops::Range;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -167,7 +168,8 @@ impl Disk for RealDisk {
     }
 
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        fs::create_dir_all(dir)
+        // Files follow the umask, so their directories keep other users out.
+        fs::DirBuilder::new().recursive(true).mode(0o750).create(dir)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -10,7 +10,7 @@ use clap::{Args, Parser, Subcommand};
 use dohle_client::Properties;
 use dohle_protocol::id::{BrokerId, uuid_to_base64};
 use dohle_service::host_port;
-use dohle_storage::{MetaProperties, RealDisk, initial_controllers as stored_controllers, initial_features, initial_users};
+use dohle_storage::{Disk, MetaProperties, RealDisk, initial_controllers as stored_controllers, initial_features, initial_users};
 use uuid::Uuid;
 
 use crate::arguments::{run_tool, usage};
@@ -186,7 +186,7 @@ fn format(args: &FormatArgs) -> anyhow::Result<ExitCode> {
             );
             continue;
         }
-        std::fs::create_dir_all(dir)?;
+        RealDisk::default().create_dir(dir)?;
         let provided = voters.directory_id.filter(|_| *dir == node.metadata);
         let meta = MetaProperties {
             cluster_id: args.cluster_id.clone(),
