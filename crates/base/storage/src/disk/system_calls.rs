@@ -5,10 +5,11 @@ pub(super) use system::{allocate, await_write_back, open_uncached, read_cached, 
 #[cfg(target_os = "linux")]
 mod system {
     use std::io::{self, IoSliceMut};
+    use std::num::NonZero;
     use std::ops::Range;
     use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
-    use rustix::fs::{AtFlags, FallocateFlags, OFlags, StatxFlags};
+    use rustix::fs::{Advice, AtFlags, FallocateFlags, OFlags, StatxFlags};
     use rustix::io::{Errno, ReadWriteFlags};
 
     pub(in crate::disk) use rustix::fs::{fdatasync as sync_data, syncfs as sync_file_system};
@@ -37,6 +38,11 @@ mod system {
 
     /// Submits the dirty pages of `range` to the disk. If their write fails later, the error stays pending for `fd`.
     pub(in crate::disk) fn start_write_back(fd: &OwnedFd, range: &Range<u64>) -> rustix::io::Result<()> {
+        const OVERLAYFS: i128 = 0x794c_7630;
+        if i128::from(rustix::fs::fstatfs(fd)?.f_type) == OVERLAYFS {
+            // There `sync_file_range` does not reach the underlying file. This does, and evicts only pages that are already clean.
+            return rustix::fs::fadvise(fd, range.start, NonZero::new(range.end - range.start), Advice::DontNeed);
+        }
         sync_file_range(fd.as_raw_fd(), range, libc::SYNC_FILE_RANGE_WRITE)
     }
 
