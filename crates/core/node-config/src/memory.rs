@@ -7,6 +7,9 @@ use std::sync::OnceLock;
 
 use crate::limits::{CACHE_FACTOR_MAX, CORES_PER_CACHE_FACTOR, MEMORY_SCALING_RANGE};
 
+/// Version 1 of cgroups reports a number above this if there is no limit.
+const NO_CGROUP_LIMIT: u64 = 1 << 62;
+
 static LIMIT: OnceLock<Option<u64>> = OnceLock::new();
 static CACHE_FACTOR: OnceLock<usize> = OnceLock::new();
 
@@ -15,7 +18,10 @@ pub fn follow_cgroup() {
     LIMIT.get_or_init(|| {
         let read = |path: &Path| std::fs::read_to_string(path).ok();
         let limit = cgroup_limit(read);
-        let installed = read(Path::new("/proc/meminfo")).and_then(|text| installed_bytes(&text));
+        // A pod without a limit sees the whole machine, of which it may have requested very little.
+        let is_share_unknown = limit.is_none_or(|limit| limit >= NO_CGROUP_LIMIT) && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+        let meminfo = read(Path::new("/proc/meminfo")).filter(|_| !is_share_unknown);
+        let installed = meminfo.and_then(|text| installed_bytes(&text));
         // This takes the cgroup's CPU quota and the process's affinity into account.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         CACHE_FACTOR.get_or_init(|| cache_factor_of(cores, installed, limit));
@@ -39,7 +45,10 @@ pub fn cache_factor() -> usize {
 }
 
 fn cache_factor_of(cores: usize, installed: Option<u64>, limit: Option<u64>) -> usize {
-    let bytes = installed.map_or(0, |installed| installed.min(limit.unwrap_or(u64::MAX)));
+    // MemTotal leaves out a few percent that the firmware and the kernel reserve.
+    let bytes = installed.map_or(0, |installed| {
+        installed.saturating_add(installed / 16).min(limit.unwrap_or(u64::MAX))
+    });
     let by_memory = usize::try_from(bytes / MEMORY_SCALING_RANGE.end()).unwrap_or(usize::MAX);
     by_memory.min(cores / CORES_PER_CACHE_FACTOR).clamp(1, CACHE_FACTOR_MAX)
 }
@@ -140,6 +149,12 @@ mod tests {
                 "{cores} {installed_gib:?} {limit_gib:?}"
             );
         }
+    }
+
+    #[test]
+    fn reserved_memory_does_not_make_a_machine_count_as_smaller() {
+        assert_eq!(cache_factor_of(16, Some(31_000 << 20), None), 8);
+        assert_eq!(cache_factor_of(16, Some(28 << 30), None), 7);
     }
 
     #[test]
