@@ -102,7 +102,7 @@ def test_changes_are_recorded_with_their_results_and_without_secrets(guarded: Gu
 
     records = read(audit)
     created = matching(records, operation="CreateTopics", principal="User:alice", address="127.0.0.1", interface="kafka")
-    assert {it["resource"]: (it["result"], it.get("error")) for it in created} == {
+    assert {it["resource"]: (it["result"], it.get("error_code")) for it in created} == {
         "a-new": ("success", None),
         "a-wide": ("failure", "INVALID_REPLICATION_FACTOR"),
         "b-other": ("denied", None),

@@ -154,7 +154,8 @@ impl<'a> Event<'a> {
             json.value("details", &details);
         }
         json.text("result", self.outcome.name());
-        json.text("error", self.error);
+        // Elastic's schema reserves `error` for an object.
+        json.text("error_code", self.error);
         json.text("error_message", self.message);
         if json.is_truncated {
             json.value("truncated", &true.into());
