@@ -87,6 +87,9 @@ impl Security {
                  user_{USERNAME}=\"{PASSWORD}\";",
                 protocol.to_lowercase()
             ));
+        } else {
+            // A test may require client certificates, and still expects an open registry.
+            settings.push("schema.registry.authentication.method=NONE".to_owned());
         }
         settings
     }
