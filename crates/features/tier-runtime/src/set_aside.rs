@@ -25,8 +25,8 @@ impl TieredStorage {
         let (partition, pointer) = ((replica.topic_id, replica.partition), *chain.pointer());
         let has_records = matches!(id.kind, Kind::Data | Kind::Cleaned);
         // A committed pointer has given up these offsets.
-        let is_given_up = id.base_offset < pointer.start || era_of(id.sequence) < era_of(pointer.sequence);
-        if !has_records || is_given_up {
+        let is_abandoned = id.base_offset < pointer.start || era_of(id.sequence) < era_of(pointer.sequence);
+        if !has_records || is_abandoned {
             return Ok(true);
         }
         let Some(footer) = self.intact_footer(partition, id).await? else {

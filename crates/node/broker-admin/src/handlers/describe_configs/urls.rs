@@ -30,7 +30,7 @@ mod tests {
             "1@a:9093,2@b:9093",
             "A://:1,B://b:2",
             "abfs://container@account/x",
-            "file:///home/a@b",
+            "file:///mnt/a@b",
         ] {
             assert_eq!(mask(value), value);
         }
