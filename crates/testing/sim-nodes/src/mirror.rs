@@ -145,6 +145,7 @@ fn promote(shared: &Shared, standby: &Operator<'_>) {
     // Delayed requests arrive, and abandoned transactions time out.
     sleep(secs(25));
     logs(shared, false);
+    standby.repeat_group_deletions();
     standby.verify(&shared.cluster);
     standby.run_despite_crashes(&request(mirror::PROMOTE));
     shared.uses_mirror.set(true);

@@ -99,6 +99,17 @@ impl<'a> Operator<'a> {
         Ok(status)
     }
 
+    /// A mirror copies no deletions, so the manual has the operator repeat them.
+    pub(super) fn repeat_group_deletions(&self) {
+        let groups = self.shared.history.borrow().deleted_groups.clone();
+        retry("the deletion of groups", async || {
+            self.admin.delete_groups(&groups).await?;
+            let left = crate::audit::undeleted_group(&self.admin, self.shared).await?;
+            ensure!(left.is_none(), "{left:?}");
+            Ok(())
+        });
+    }
+
     async fn ensure_all_are_copying(&self, source: &Admin) -> Result<()> {
         let status = self.delete_failed_copies().await?;
         let names = topics::of(self.shared);
