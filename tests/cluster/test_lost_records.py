@@ -2,12 +2,14 @@
 
 import shutil
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 from harness.cluster import DohleCluster
 from harness.node import dohle
 from harness.ports import free_port
 from harness.tiered import metrics
+from harness.wire import Connection
 
 ALARM = "this replica has lost records"
 
@@ -60,6 +62,20 @@ def test_the_last_in_sync_replica_warns_when_it_starts_after_a_crash(tmp_path: P
     last.kill()
     last.start()
     cluster.wait("the leader warns", lambda: "t-0: acknowledged records may be missing" in last.said())
+
+
+def test_a_stop_that_gives_up_acknowledged_records_exits_with_1(tmp_path: Path, own: Callable[[DohleCluster], DohleCluster]) -> None:
+    cluster = own(DohleCluster(tmp_path, brokers=2, controllers=1, broker_session_timeout_ms=120_000, min_insync_replicas=1)).start()
+    leader, follower = cluster.members.values()
+    cluster.create("t", assignment=[[leader.id, follower.id]])
+    cluster.write("t", b"copied")
+    follower.pause()
+    with closing(Connection(leader)) as connection:
+        assert connection.produce("t", 0, b"behind", acks=1) == (0, 1)
+    assert leader.stop() == 1
+    assert "acknowledged with acks=1 may be lost" in leader.said()
+    follower.go_on()
+    assert follower.stop() == 0
 
 
 def test_single_replicas_that_do_not_sync_get_one_warning_per_crash(tmp_path: Path, own: Callable[[DohleCluster], DohleCluster]) -> None:
