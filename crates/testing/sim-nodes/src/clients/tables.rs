@@ -36,13 +36,14 @@ pub(super) async fn write(shared: &Shared) -> Result<()> {
         }
     };
     let mut tables = Tables::new(&shared.cluster, &topics_of(shared));
-    if let Some(choice) = shared.table_resume.borrow().as_ref() {
+    let applied = shared.table_resume.borrow().clone();
+    if let Some(choice) = &applied {
         tables = tables.set(&format!("table.{EVENTS}.resume"), choice);
     }
     tokio::select! {
         result = tables.write() => result,
         never = report_progress => never,
-        choice = choice_after_a_loss(shared) => {
+        choice = choice_after_a_loss(shared, applied.as_deref()) => {
             shared.table_resume.replace(Some(choice));
             bail!("the operator restarts the writer of a stopped table")
         }
@@ -50,15 +51,19 @@ pub(super) async fn write(shared: &Shared) -> Result<()> {
 }
 
 /// Waits until the table of [`EVENTS`] has rightly stopped, and returns the setting with which it goes on, as the manual advises.
-async fn choice_after_a_loss(shared: &Shared) -> String {
+/// Every writer is restarted with it.
+async fn choice_after_a_loss(shared: &Shared, applied: Option<&str>) -> String {
     loop {
         tokio::time::sleep(secs(10)).await;
+        if let Some(choice) = shared.table_resume.borrow().clone().filter(|it| applied != Some(it)) {
+            return choice;
+        }
         if !shared.history.borrow().has_lost_records_of(EVENTS) {
             continue;
         }
         let described = Tables::new(&shared.cluster, &[EVENTS]).run("describe").await.stdout;
         let choice = described.find("continue:").map(|start| &described[start..start + CHOICE_LEN]);
-        if let Some(choice) = choice.filter(|it| shared.table_resume.borrow().as_deref() != Some(*it))
+        if let Some(choice) = choice.filter(|it| applied != Some(*it))
             && let Ok(table) = Table::read(EVENTS)
             && let Ok(true) = has_stopped_after_a_loss(shared, EVENTS, &table, &described)
         {
