@@ -81,6 +81,24 @@ fn the_status_names_the_offsets_of_a_last_segment_only_if_no_replica_has_them() 
 }
 
 #[test]
+fn if_every_log_has_lost_its_end_the_status_names_the_command_that_goes_on() {
+    simulate(|| {
+        let cluster = with_brokers(2);
+        let (partition, values) = with_segments(&cluster, &[2, 3]);
+        for id in [3, 2] {
+            cluster.stop(id);
+            cluster.disk(id).remove_file(&partition.files(id, ".log")[2]).unwrap();
+        }
+        cluster.restart_all();
+        sleep(secs(30));
+        assert_eq!(partition.metadata().leader, -1);
+        assert_contains(&cluster.dohle("status").stdout, "dohle accept-loss");
+        assert_contains(&cluster.dohle("accept-loss --execute").success(), "Accepted.");
+        assert_eq!(partition.read(), values[..2]);
+    });
+}
+
+#[test]
 fn a_corrupt_last_batch_keeps_its_offsets_after_a_crash_and_a_torn_one_does_not() {
     type Harm = fn(&mut Vec<u8>);
     let cases: [(Harm, i64); 3] = [

@@ -7,7 +7,7 @@ use std::io;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 use dohle_protocol::messages::broker_heartbeat::ReplicaReport;
 use dohle_protocol::node_report::ReplicaLoss;
-use dohle_replication::{FetcherStep, LogExtent, LostEnd, Reliance, ReplicaLog};
+use dohle_replication::{Condition, FetcherStep, LogExtent, LostEnd, Reliance, ReplicaLog};
 use dohle_storage::{PartitionLog, ReadError, ReadRequest, ReadResult, ReadView};
 
 use super::{DiskHung, LocalReplica, State};
@@ -268,6 +268,12 @@ impl LocalReplica {
             earlier_epochs,
             ..self.report()?
         })
+    }
+
+    /// Whether the log has records, and is known to have lost later ones.
+    pub(crate) fn is_cut_short(&self) -> bool {
+        let report = self.lock().map(|state| state.integrity.report(state.log_extent()));
+        report.is_ok_and(|report| Condition::of(&report) == Condition::CutShort && report.log_end > 0)
     }
 
     /// Whether this is an empty placeholder for a log that was not found.

@@ -38,8 +38,12 @@ impl ReplicaTable {
         outdated.iter().map(to_report).collect()
     }
 
-    /// The outdated logs of partitions without a leader, for the tools. To an operator, the newer log is missing.
+    /// The outdated and truncated logs of partitions without a leader, for the tools. To an operator, the complete log is missing.
     pub fn outdated_logs(&self, image: &ClusterImage) -> Vec<ReplicaLoss> {
+        let mut truncated = self.replicas_where(image, |partition, me, _| {
+            partition.needs_log_comparison() && partition.last_known_elr.contains(&me.id)
+        });
+        truncated.retain(|replica| replica.is_cut_short());
         let outdated = self.replicas_where(image, |partition, me, directory| {
             partition.leader.is_none() && partition.is_outdated_in(me, directory.id(), directory.broker_epoch())
         });
@@ -50,7 +54,7 @@ impl ReplicaTable {
             damage_end: -1,
             ..ReplicaLoss::default()
         };
-        outdated.iter().map(to_loss).collect()
+        outdated.iter().chain(&truncated).map(to_loss).collect()
     }
 
     /// The open replicas that `accepts` selects by their partition, this broker and their directory.
