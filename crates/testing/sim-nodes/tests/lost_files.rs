@@ -148,6 +148,30 @@ fn a_recreated_topic_does_not_get_a_log_that_has_lost_its_topic_id() {
 }
 
 #[test]
+fn a_recreated_topic_does_not_get_a_log_that_a_move_has_left_in_two_directories() {
+    simulate(|| {
+        let builder = Cluster::builder(3).controllers(1).brokers(2).log_dirs(2);
+        let cluster = builder.set("min.insync.replicas", "1").start();
+        cluster.topic("t").on(&[2, 3]).create().write(0..10);
+        cluster.crash(2);
+        let disk = cluster.disk(2);
+        let mut folders = Vec::from_iter(cluster.log_dirs(2).iter().map(|dir| Path::new(dir).join("t-0")));
+        folders.sort_by_key(|folder| disk.files(folder).is_empty());
+        disk.create_dir(&folders[1]).unwrap();
+        for (path, bytes) in disk.files(&folders[0]) {
+            disk.write(&folders[1].join(path.file_name().unwrap()), &bytes).unwrap();
+        }
+        cluster.dohle("topics --delete --topic t").success();
+        let partition = cluster.topic("t").on(&[3, 2]).create();
+        partition.write(100..120);
+        cluster.restart(2);
+        partition.wait_for_isr(&[2, 3]);
+        cluster.stop(3);
+        assert_eq!(partition.read_numbers(), Vec::from_iter(100..120));
+    });
+}
+
+#[test]
 fn a_killed_replica_sets_its_records_aside_after_the_others_have_recovered() {
     simulate(|| {
         let cluster = with_brokers(3);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use dohle_protocol::id::PartitionIndex;
 use dohle_service::clock;
-use dohle_storage::{Disk, LogIdentity, PartitionLog, SyncError};
+use dohle_storage::{Disk, LogIdentity, PartitionLog, SyncError, manifest};
 use tokio::time::Instant;
 
 use super::offline::OpenFailure;
@@ -54,15 +54,17 @@ impl ReplicaTable {
     }
 
     fn better(&self, assignment: &TopicAssignment, one: LogOnDisk, other: LogOnDisk) -> LogOnDisk {
-        let is_of_topic = |found: &LogOnDisk| found.0.identity.topic_id == assignment.id;
-        let (mut best, mut rest) = if !is_of_topic(&one) && is_of_topic(&other) {
+        let (one_is_of_topic, other_is_of_topic) = (is_of_topic(assignment, &one), is_of_topic(assignment, &other));
+        let rank = |is_of_topic: Option<bool>| is_of_topic.map_or(1, |is| if is { 2 } else { 0 });
+        let (mut best, mut rest) = if rank(one_is_of_topic) < rank(other_is_of_topic) {
             (other, one)
         } else {
             (one, other)
         };
         let mut is_contained = false;
         let mut dropped_start = None;
-        if is_of_topic(&best) == is_of_topic(&rest) {
+        // Opening a log stores the assigned topic id in it, which would give a deleted topic's records to this one.
+        if one_is_of_topic == other_is_of_topic && one_is_of_topic != Some(false) {
             match (open(assignment, &best), open(assignment, &rest)) {
                 (Ok(mut best_log), Ok(mut dropped)) => {
                     if best_log.compare_progress(&dropped).is_lt() {
@@ -109,6 +111,13 @@ impl ReplicaTable {
             Err(error) => tracing::warn!("a partition is in two log directories: {used} is used, and {dir} cannot be set aside: {error}"),
         }
     }
+}
+
+/// `None` if the log names no topic id.
+fn is_of_topic(assignment: &TopicAssignment, (found, directory): &LogOnDisk) -> Option<bool> {
+    let listed = manifest::read(&**directory.disk(), &found.dir).map(|manifest| manifest.topic_id);
+    let ids = Vec::from_iter(listed.into_iter().chain([found.identity.topic_id]).filter(|id| !id.is_zero()));
+    (!ids.is_empty()).then(|| ids.contains(&assignment.id))
 }
 
 /// Syncs the better log, which after a process crash may be only in the page cache. Returns whether it is durable.
