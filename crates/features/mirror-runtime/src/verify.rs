@@ -127,6 +127,7 @@ async fn compare(source: &Source, metadata: &ClusterMetadata, partition: &Partit
     let stable_end = lookup(Lookup::LastStable).await?;
     let mut theirs = reader(Side::Source { source, route, stable_end }, lookup(Lookup::HighWatermark).await?);
     let mut comparison = Comparison::new(is_compacted);
+    comparison.may_be_compacted_below = Offset(stored.rewind_offset);
     while let Some(last) = [ours.peek().await?, theirs.peek().await?]
         .into_iter()
         .flatten()

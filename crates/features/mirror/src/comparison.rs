@@ -42,6 +42,8 @@ type Version = (u64, Offset);
 #[derive(Debug, Default)]
 pub struct Comparison {
     is_compacted: bool,
+    /// The records below this offset are older than the mirror, as after a failback. Either side may have been compacted then.
+    pub may_be_compacted_below: Offset,
     /// Records that are equal on both sides, without transaction markers.
     pub records: i64,
     /// Over the checksums of equal batches, and the values of equal records in other batches.
@@ -84,6 +86,9 @@ impl Comparison {
                 self.note_successors(ours, outcome)
             }
             (ours, theirs) if self.is_compacted => self.compare_records(&any.header, outcome, ours, theirs),
+            (ours, theirs) if offset < self.may_be_compacted_below && have_keys(ours)? && have_keys(theirs)? => {
+                self.compare_records(&any.header, outcome, ours, theirs)
+            }
             (Some(_), Some(_)) => Err(Difference::Changed(offset)),
             (Some(_), None) => Err(Difference::OnlyMirror(offset)),
             (None, _) => Err(Difference::OnlySource(offset)),
@@ -198,6 +203,10 @@ fn is_copy_of(ours: &RecordBatch, theirs: &RecordBatch) -> bool {
         ..ours.header
     } == theirs.header
         && ours.payload() == theirs.payload()
+}
+
+fn have_keys(batch: Option<&RecordBatch>) -> Result<bool, Difference> {
+    Ok(records(batch)?.values().all(|record| record.key.is_some()))
 }
 
 fn records(batch: Option<&RecordBatch>) -> Result<BTreeMap<Offset, Record>, Difference> {

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::Path;
 
 use dohle_client::ProducerRecord;
 use dohle_client::admin::offsets::at;
-use dohle_sim_nodes::{ClusterBuilder, network};
+use dohle_sim_nodes::{ClusterBuilder, DATA_DIR, network};
 
 use super::*;
 
@@ -82,6 +83,15 @@ fn verify_allows_for_compaction_that_has_been_turned_off() {
         });
         assert_eq!(standby.partition("t", 0).records().len(), 6);
         standby.dohle("mirror verify m").success();
+
+        standby.dohle(PROMOTE).success();
+        main.stop(1);
+        main.disk(1)
+            .tamper(&Path::new(DATA_DIR).join("cleaner-offset-checkpoint"), Vec::clear);
+        main.restart(1);
+        fail_back(&main, &standby);
+        wait_for_copy(&main, "t", &json!({"state": "mirroring", "lag": 0}));
+        main.dohle("mirror verify m").success();
     });
 }
 
