@@ -30,6 +30,8 @@ const END: Offset = Offset(i64::MAX);
 pub(crate) struct Producers {
     state: ProducerState,
     newest_snapshot: Option<Offset>,
+    /// The state was replayed from the first segment without a snapshot, so it lacks the producers of any earlier records.
+    pub(crate) lacks_earlier_producers: bool,
 }
 
 /// The inputs for rebuilding the producer state from a log.
@@ -163,6 +165,7 @@ impl Producers {
     pub(crate) fn take_over(&mut self, other: &mut Producers, offset: Offset) {
         self.state = std::mem::take(&mut other.state);
         self.newest_snapshot = Some(offset);
+        self.lacks_earlier_producers = other.lacks_earlier_producers;
     }
 
     /// Removes the snapshot at `offset`, unless it is the newest. No segment begins there any more, so no truncation needs it.
@@ -176,6 +179,7 @@ impl Producers {
     pub(crate) fn restart(&mut self, dir: &PartitionDir, offset: Offset, seed: Option<ProducerState>) -> io::Result<()> {
         self.newest_snapshot = seed.is_some().then_some(offset);
         self.state = seed.unwrap_or_default();
+        self.lacks_earlier_producers = false;
         for snapshot in snapshots(dir)?
             .into_iter()
             .filter(|snapshot| Some(*snapshot) != self.newest_snapshot)
@@ -234,6 +238,7 @@ impl Producers {
                 Ok(entries) => {
                     self.state = ProducerState::from_snapshot(&entries, replay.now_ms);
                     self.newest_snapshot = Some(snapshot);
+                    self.lacks_earlier_producers = false;
                     return Ok(snapshot);
                 }
                 Err(error) => {
@@ -242,6 +247,7 @@ impl Producers {
                 }
             }
         }
+        self.lacks_earlier_producers |= position.is_none();
         // Replay below the log start offset too, because a producer may retry a batch that is tiered or deleted.
         Ok(position.unwrap_or(replay.segments.first_offset()))
     }

@@ -43,6 +43,27 @@ fn write_large(cluster: &Cluster, log: &Partition, numbers: Range<i64>) {
 }
 
 #[test]
+fn a_leader_without_producer_snapshots_takes_the_producers_from_the_store() {
+    simulate(|| {
+        let cluster = tiered_cluster();
+        let log = tiered_topic(&cluster).on(&[1]).create();
+        log.write(["early"]);
+        write_large(&cluster, &log, 0..25);
+        wait_until("the first segment has left the disk", || log.offset(EARLIEST_LOCAL) > 0);
+        let describe = "transactions describe-producers --topic t --partition 0";
+        let producers = || cluster.dohle(describe).success().lines().skip(1).count();
+        assert_eq!(producers(), 2);
+        cluster.stop(1);
+        for snapshot in log.files(1, ".snapshot") {
+            cluster.disk(1).tamper(&snapshot, |bytes| bytes[8] ^= 1);
+        }
+        cluster.restart(1);
+        assert_eq!(log.records().len(), 26);
+        assert_eq!(producers(), 2);
+    });
+}
+
+#[test]
 fn leader_changes_do_not_put_off_an_upload() {
     simulate(|| {
         let cluster = tiered_cluster();

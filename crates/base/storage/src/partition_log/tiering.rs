@@ -10,6 +10,7 @@ use crate::file_name;
 use crate::manifest::ManifestUpdate;
 use crate::producer_snapshot::ProducerSnapshotEntry;
 use crate::producer_state::ProducerState;
+use crate::producers::Replay;
 
 /// The properties of a segment that retention and uploads use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,5 +118,29 @@ impl PartitionLog {
         }
         self.restart_with(end, cache, Some(ProducerState::from_snapshot(producers, now_ms)))?;
         self.sync().map(drop)
+    }
+
+    /// Whether the snapshot is lost that had the producers of the records in `tiered`, which are no longer on this disk.
+    pub fn lacks_producers_of(&self, tiered: Range<Offset>) -> bool {
+        let first = self.segments.first_offset();
+        self.producers.lacks_earlier_producers && tiered.start < first && (first..=self.log_end).contains(&tiered.end)
+    }
+
+    /// Rebuilds the producer state from that at `end`, where the tiered records end.
+    pub fn restore_producers(&mut self, end: Offset, producers: &[ProducerSnapshotEntry], now_ms: i64) -> Result<(), LogError> {
+        self.sync()?;
+        self.replace_snapshot(end, &ProducerState::from_snapshot(producers, now_ms))?;
+        let replay = Replay {
+            dir: &self.dir,
+            segments: &self.segments,
+            now_ms,
+            snapshots_up_to: end,
+            trust_absence: false,
+            prefixes: &[],
+        };
+        let reloaded = self.producers.reload(replay);
+        reloaded.map_err(|source| self.error("reading the producers of", source))?;
+        self.date_loaded_producers(now_ms);
+        Ok(())
     }
 }

@@ -51,6 +51,11 @@ fn diverges(log: &PartitionLog, pointer: &TierPointerRecord, assignment: &Assign
     pointer.diverges(log.log_end_offset(), local_epoch.filter(|_| assignment.isr.len() == 1))
 }
 
+/// Whether the log would append a retried batch again, because it no longer knows the producers of the tiered records.
+fn lacks_producers(log: &PartitionLog, pointer: &TierPointerRecord) -> bool {
+    log.lacks_producers_of(Offset(pointer.start_offset)..Offset(pointer.end_offset))
+}
+
 /// The open transactions that began in tiered records. Uploads end at the last stable offset, so this log has lost their markers.
 fn without_marker(log: &PartitionLog, pointer: &TierPointerRecord) -> Vec<OpenTxn> {
     if log.config().mirrored {
@@ -120,7 +125,7 @@ impl LocalReplica {
         let (Some(pointer), log) = (self.tier_pointer(), &state.storage.log) else {
             return false;
         };
-        if !diverges(log, &pointer, assignment) && without_marker(log, &pointer).is_empty() {
+        if !diverges(log, &pointer, assignment) && !lacks_producers(log, &pointer) && without_marker(log, &pointer).is_empty() {
             return false;
         }
         state.replica.forget_fetch();
@@ -227,6 +232,9 @@ impl LocalReplica {
                 seed.end
             );
             storage.restart_after_tier(seed)?;
+        } else if lacks_producers(&storage.log, pointer) {
+            tracing::warn!("{topic}-{partition}: the producer snapshots are lost, and are restored from tiered storage");
+            storage.log.restore_producers(seed.end, &seed.producers, clock::now_ms())?;
         }
         // Consumers may have read the tiered records, so each transaction must end with the outcome that the store has recorded.
         for txn in without_marker(&storage.log, pointer) {
