@@ -56,6 +56,8 @@ pub(crate) struct Shared {
     pub(crate) later_topics: RefCell<BTreeMap<String, Durability>>,
     /// One entry for each removal of a controller's vote that may be in force.
     pub(crate) removed_voters: RefCell<Vec<MachineId>>,
+    /// The operator has set the copiers' offsets after a restore.
+    pub(crate) has_reset_copiers: Cell<bool>,
     /// The operator's latest choice for the table of `events`, which had stopped after a loss of records.
     table_resume: RefCell<Option<String>>,
 }
@@ -82,6 +84,7 @@ impl Shared {
             uses_mirror: Cell::new(false),
             later_topics: RefCell::default(),
             removed_voters: RefCell::default(),
+            has_reset_copiers: Cell::new(false),
             table_resume: RefCell::default(),
             history: RefCell::default(),
             progress: RefCell::default(),

@@ -72,7 +72,18 @@ pub(crate) fn run(shared: &Shared, delay: Duration) -> bool {
         trace::count("restore: ended the run, as the copy may have gaps");
         return false;
     }
-    if has_risk(COPIER_GROUP) {
+    // A restore undoes what was done since the last backup, also the reset that followed an earlier restore.
+    let is_reset_undone = || {
+        let groups = [COPIER_GROUP.to_owned()];
+        let mut offsets = retry("the copiers' offsets", async || {
+            Ok(shared.admin().await?.list_group_offsets(&groups).await?)
+        });
+        offsets
+            .remove(COPIER_GROUP)
+            .is_some_and(|offsets| offsets.is_ok_and(|it| it.is_empty()))
+    };
+    if has_risk(COPIER_GROUP) || (shared.has_reset_copiers.get() && !is_settled && is_reset_undone()) {
+        shared.has_reset_copiers.set(true);
         trace::count("restore: reset the copiers");
         retry("the reset of the copiers", async || reset_copiers(shared, &logs).await);
     }
