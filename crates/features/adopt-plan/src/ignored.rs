@@ -124,6 +124,8 @@ pub(crate) fn remove_unused_security(file: &mut Properties, report: &mut Report)
         || file
             .iter()
             .any(|(name, value)| name.starts_with("sasl.mechanism.") && value.contains("GSSAPI"));
+    let has_authorizer = items(file, "authorizer.class.name").next().is_some();
+    let has_tls_port = items(file, "listeners").any(|own| tls.iter().any(|name| own.to_lowercase().starts_with(&format!("{name}:"))));
     remove("server.properties", file, report, |name, value| {
         let (listener, rest) = name.strip_prefix(LISTENER_PREFIX).and_then(|rest| rest.split_once('.')).unzip();
         let key = rest.unwrap_or(name);
@@ -135,6 +137,8 @@ pub(crate) fn remove_unused_security(file: &mut Properties, report: &mut Report)
             "sasl.jaas.config" => true,
             MECHANISMS => value.contains("GSSAPI") && !mechanism_keys.iter().any(|used| used == name),
             "ssl.engine.factory.class" => is_unused(&tls),
+            "ssl.client.auth" => is_unused(&tls) || listener.is_none() && !has_tls_port,
+            "allow.everyone.if.no.acl.found" | "super.users" => !has_authorizer,
             _ if key.contains("sasl.kerberos.") && !has_gssapi => true,
             _ => key.contains("sasl.") && is_unused(&sasl),
         }

@@ -218,7 +218,9 @@ impl Configuration {
             set: self.values.clone().into_iter().collect(),
             ..Overrides::default()
         };
-        NodeConfig::load(None, &overrides)
+        let loaded = NodeConfig::load(None, &overrides)?;
+        not_enforced::check(loaded.0.values.as_map())?;
+        Ok(loaded)
     }
 
     fn check(&mut self, node: &KafkaNode, node_id: BrokerId, set: &[(String, String)]) {

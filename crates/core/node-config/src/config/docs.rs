@@ -98,7 +98,7 @@ pub fn render_docs() -> String {
     }
     groups(&mut page);
     client_metrics(&mut page);
-    page.push_str("\n## Not enforced\n\nThese settings restrict access or load in Kafka. In these cases Dohle does not enforce them. A Java class prevents the start, and the others get a warning.\n\n");
+    page.push_str("\n## Not enforced\n\nThese settings restrict access or load in Kafka. In these cases Dohle does not enforce them. A Java class prevents the start. So do the settings for ACLs, a CRL, and `ssl.client.auth=required` without TLS. The others get a warning.\n\n");
     page.push_str("| key | consequence |\n|---|---|\n");
     page.push_str(&not_enforced::table());
     page.push_str("\n## Ignored settings\n\nKafka's other keys have no effect, but `dohle configs --describe` shows them. ");

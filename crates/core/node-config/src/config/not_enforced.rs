@@ -1,6 +1,7 @@
 //! Finds settings that restrict access or load in Kafka but are not enforced, with the consequence of each.
 //!
-//! Those that Kafka would enforce prevent the start. Those that have no effect there either get a warning.
+//! Those that were meant to keep clients out prevent the start. Key stores and logins only get a warning, because a rolling change of
+//! protocol sets them before their listener needs them.
 
 use dohle_client_core::SecurityProtocol;
 
@@ -149,18 +150,33 @@ pub fn is_never_enforced(key: &str) -> bool {
 pub fn check(file: &Values) -> Result<(), ConfigError> {
     let is_plugin = |key: &str| is_never_enforced(key) && (key.ends_with(".class") || key.ends_with(".class.name"));
     let is_for_certificates = |key: &str| [CLIENT_AUTH, CRL].contains(&without_listener(key));
+    let is_required = |key: &str| without_listener(key) == CLIENT_AUTH && file[key].trim().eq_ignore_ascii_case("required");
+    // A controller may share its file with the brokers.
+    let has_clients = file.get("process.roles").is_none_or(|roles| roles.trim() != "controller");
+    let has_tls = opened(file).iter().any(|(_, protocol)| protocol.is_encrypted());
     let is_fatal = |key: &str| match listener_of(key) {
         Some(name) if !is_listener(file, name) => is_for_certificates(key) && !file[key].trim().eq_ignore_ascii_case("none"),
         // A shared file may name a listener of other nodes.
-        Some(name) if protocol_of(file, name).is_none() => false,
-        _ => is_plugin(key),
+        Some(name) if !opened(file).iter().any(|(own, _)| own.eq_ignore_ascii_case(name)) => {
+            protocol_of(file, name).is_some() && is_plugin(key)
+        }
+        Some(_) => is_plugin(key) || is_required(key) || without_listener(key) == CRL,
+        None if key == CRL => has_clients,
+        // The clients of a SASL_SSL listener still log in, and Bitnami's images set this by default.
+        None if is_required(key) => has_clients && !has_tls,
+        None => is_plugin(key) || restriction(key).is_some_and(|restriction| restriction.unless == Unless::Authorize),
     };
     let fatal = Vec::from_iter(file.iter().filter(|(key, _)| is_fatal(key)).map(|(key, value)| (&**key, &**value)));
+    let remedy = match fatal
+        .iter()
+        .any(|(key, value)| is_plugin(key) && consequence(key, value, file).is_some())
+    {
+        true => "Dohle loads no Java classes. Correct or remove these settings",
+        false => "Correct or remove these settings",
+    };
     match lines(&fatal, file).join("\n") {
         lines if lines.is_empty() => Ok(()),
-        lines => Err(ConfigError::Rule(format!(
-            "{lines}\nDohle loads no Java classes, and applies no setting of an unknown listener. Correct or remove these settings"
-        ))),
+        lines => Err(ConfigError::Rule(format!("{lines}\n{remedy}"))),
     }
 }
 

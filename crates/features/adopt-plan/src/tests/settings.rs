@@ -127,6 +127,17 @@ fn what_kafka_ignored_is_left_out_and_blocks_nothing() {
             "",
             "zookeeper.connect=a:1 log.message.timestamp.difference.max.ms=5 delegation.token.master.key=k port=1",
         ),
+        (
+            &kraft,
+            "",
+            "super.users=User:a allow.everyone.if.no.acl.found=false ssl.client.auth=required",
+        ),
+        (
+            &kraft,
+            "listeners=PLAINTEXT://:1,SSL://:2 ssl.client.auth=required authorizer.class.name=kafka.security.authorizer.AclAuthorizer \
+             super.users=User:a",
+            "listener.name.plaintext.ssl.client.auth=required",
+        ),
         (&kraft, "process.roles=broker min.insync.replicas=2", "delete.topic.enable=false"),
     ] {
         let evaluation = evaluate(&parse(&format!("{applied} {ignored}")), plan);

@@ -203,26 +203,36 @@ fn a_gssapi_listener_on_all_interfaces_is_reached_at_the_host_of_its_principal()
 
 #[test]
 fn a_restriction_that_cannot_work_prevents_the_start() {
-    let check = |setting: &str| {
-        let pairs = ["listeners=PLAINTEXT://:1", setting].map(|pair| pair.split_once('=').unwrap());
-        crate::config::not_enforced::check(&pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into())
-    };
-    for setting in [
+    let check = |settings: &str| crate::config::not_enforced::check(&file(&format!("listeners=PLAINTEXT://:1 {settings}")));
+    for settings in [
         "principal.builder.class=a.B",
         "listener.name.plaintext.principal.builder.class=a.B",
         "create.topic.policy.class.name=a.B",
         "alter.config.policy.class.name=a.B",
         "listener.name.externl.ssl.client.auth=required",
+        "super.users=User:a",
+        "super.users=User:a process.roles=controller",
+        "allow.everyone.if.no.acl.found=false authorizer.class.name=",
+        "ssl.client.auth=required",
+        "listener.name.plaintext.ssl.client.auth=required listeners=PLAINTEXT://:1,SSL://:2",
+        "ssl.crl.location=f listeners=SSL://:1",
+        "listener.name.ssl.ssl.crl.location=f listeners=SSL://:1",
     ] {
-        let key = setting.split('=').next().unwrap();
-        assert!(check(setting).unwrap_err().to_string().contains(key), "{setting}");
+        let key = settings.split('=').next().unwrap();
+        assert!(check(settings).unwrap_err().to_string().contains(key), "{settings}");
     }
-    for setting in [
+    for settings in [
         "principal.builder.class=org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
         "create.topic.policy.class.name=",
-        "super.users=User:a",
+        "super.users=User:a authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
+        "super.users= allow.everyone.if.no.acl.found=true",
         "listener.name.controller.ssl.client.auth=required",
+        "listener.name.controller.ssl.client.auth=required controller.listener.names=CONTROLLER",
+        "ssl.client.auth=requested ssl.keystore.location=f sasl.enabled.mechanisms=PLAIN",
+        "ssl.client.auth=required listeners=SASL_SSL://:1",
+        "ssl.client.auth=required ssl.crl.location=f listeners=SSL://:1",
+        "ssl.client.auth=required ssl.crl.location=f process.roles=controller",
     ] {
-        assert!(check(setting).is_ok(), "{setting}");
+        assert!(check(settings).is_ok(), "{settings}");
     }
 }
