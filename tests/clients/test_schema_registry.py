@@ -20,6 +20,7 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 from google.rpc.context.attribute_context_pb2 import AttributeContext
 
 from harness import franz_go
+from harness.certificates import Authority
 from harness.formats import SCHEMAS, USER, RegistryNode, UserMessage
 from harness.group_member import NODE_MODULES
 from harness.guarded import ALICE, BOB, GuardedNode
@@ -296,6 +297,30 @@ def test_users_authenticate_over_tls_and_have_the_acls_of_the_subjects_topic(tmp
     eventually(lambda: node.log().count("is ready after") == 2)
     certified = [Registry(url, cert=node.authority.sign(user), verify=node.authority.path) for user in ("bob", "carol")]
     assert [caller.code("GET", path) for caller in certified] == [200, 40301]
+
+
+def test_a_node_that_requires_certificates_has_an_open_registry_only_on_request(tmp_path: Path) -> None:
+    authority, https, http = Authority(tmp_path), "https://127.0.0.1:8081", "http://127.0.0.1:8080"
+    node = ["listeners=SSL://127.0.0.1:9092", "inter.broker.listener.name=SSL", "ssl.client.auth=required"]
+    node += [f"ssl.keystore.location={authority.sign('broker')}", f"ssl.truststore.location={authority.path}"]
+
+    def check(urls: str, *registry: str) -> str:
+        registry = (f"listeners={urls}", f"ssl.truststore.location={authority.path}", *registry)
+        settings = [f"--set={setting}" for setting in [*node, *(f"schema.registry.{it}" for it in registry)]]
+        done = dohle("start", "--check", "--data-dir", str(tmp_path / "data"), *settings, check=False)
+        return str(done.stdout + done.stderr)
+
+    required = "ssl.client.authentication=REQUIRED"
+    for refused in [
+        (https,),
+        (https, "authentication.method="),
+        (https, "ssl.client.authentication=REQUESTED"),
+        (http, required),
+        (f"{https},{http}", required),
+    ]:
+        assert "could act as User:ANONYMOUS" in check(*refused), refused
+    for valid in [(https, required), (http, "authentication.method=NONE")]:
+        assert "is valid" in check(*valid), valid
 
 
 def encoded(login: tuple[str, str]) -> tuple[bytes, bytes]:

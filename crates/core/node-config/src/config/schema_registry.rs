@@ -140,8 +140,8 @@ pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
         format!("{METHOD}: the cluster authenticates the registry's clients, so this node needs a listener with SASL")
     } else if bypasses_certificates(config) {
         format!(
-            "{LISTENERS}: this node requires client certificates, but all clients of the registry would act as User:ANONYMOUS. Set \
-             {CLIENT_AUTHENTICATION}=REQUIRED, or open the registry with {METHOD}=NONE"
+            "{LISTENERS}: this node requires client certificates, but clients of the registry could act as User:ANONYMOUS. Use only \
+             https:// and set {CLIENT_AUTHENTICATION}=REQUIRED, or open the registry with {METHOD}=NONE"
         )
     } else {
         return Ok(());
@@ -150,9 +150,14 @@ pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
 }
 
 fn bypasses_certificates(config: &NodeConfig) -> bool {
-    let is_chosen = |key: &str| key == METHOD || key.starts_with("schema.registry.ssl.client.auth");
-    let is_default = !config.values.as_map().keys().any(|key| is_chosen(key));
-    is_default && sasl_listener(config).is_none() && config.listeners.clients.iter().any(|it| config.authenticates(it))
+    let values = &config.values;
+    let has_plain_port = values.text(LISTENERS).to_ascii_lowercase().contains("http://");
+    let mode = values
+        .optional(CLIENT_AUTHENTICATION)
+        .or(values.optional("schema.registry.ssl.client.auth"));
+    let requires_them = mode.is_some_and(|mode| ["required", "true"].iter().any(|it| mode.trim().eq_ignore_ascii_case(it)));
+    let is_anonymous = sasl_listener(config).is_none() && (has_plain_port || !requires_them);
+    is_anonymous && !is_open(config) && config.listeners.clients.iter().any(|it| config.authenticates(it))
 }
 
 fn is_open(config: &NodeConfig) -> bool {
