@@ -2,6 +2,9 @@
 
 import contextlib
 import subprocess
+import tarfile
+from base64 import b64decode, b64encode
+from pathlib import Path
 
 import pytest
 import requests
@@ -12,6 +15,7 @@ from harness.node import Node, dohle
 from harness.ports import free_port
 from harness.secure import SecureNode
 from harness.wire import Connection
+from kafka.net.sasl.scram import ScramClient
 
 NO_MAJORITY = "this node reaches no controller that has a majority"
 
@@ -117,3 +121,37 @@ def test_no_node_is_healthy_without_a_majority(tmp_path, request, leader_stays):
     eventually(lambda: all(NO_MAJORITY in problems(port) for port in left))
     lost[0].start()
     eventually(lambda: not any(map(problems, left)))
+
+
+def test_a_support_bundle_logs_in_by_scram_where_there_is_no_tls(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    node, address = GuardedNode(tmp_path), f"127.0.0.1:{free_port()}"
+    request.addfinalizer(node.kill)
+    node.settings |= {"listeners": f"PLAINTEXT://{node.address},SASL_PLAINTEXT://{node.sasl}", "metrics.listener": address}
+    del node.settings["listener.name.ssl.ssl.client.auth"]
+    node.start().allow("carol", "--operation", "Describe", "--operation", "DescribeConfigs", "--cluster")
+    for user in ("carol", "dave"):
+        node.set_password(user, "hush")
+    client, bundle = tmp_path / "client.properties", tmp_path / "bundle.tar.gz"
+    client.write_text(
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"
+        'sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="carol" password="hush";\n'
+    )
+    dohle("support-bundle", "--bootstrap-server", node.sasl, "--command-config", str(client), "--output", str(bundle))
+    with tarfile.open(bundle) as archive:
+        (metrics,) = (archive.extractfile(name).read() for name in archive.getnames() if name.endswith("brokers/1/metrics.txt"))
+    assert b"dohle_partitions" in metrics
+
+    def get(authorization: str) -> requests.Response:
+        return requests.get(f"http://{address}/metrics", headers={"Authorization": authorization}, timeout=60)
+
+    def final_header(user: str, password: str) -> str:
+        scram = ScramClient(user, password, "SCRAM-SHA-512")
+        first = get(f"SCRAM-SHA-512 data={b64encode(scram.first_message()).decode()}")
+        session, challenge = first.headers["WWW-Authenticate"].split("data=")
+        scram.process_server_first_message(b64decode(challenge))
+        return f"{session}data={b64encode(scram.final_message()).decode()}"
+
+    logins = [("carol", "hush"), ("dave", "hush"), ("carol", "wrong"), ("nobody", "hush")]
+    headers = [final_header(*login) for login in logins]
+    assert [get(header).status_code for header in headers] == [200, 403, 401, 401]
+    assert get(headers[0]).status_code == 401, "a recorded request is of no use"

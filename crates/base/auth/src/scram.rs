@@ -1,6 +1,7 @@
 //! SASL/SCRAM (RFC 5802, RFC 7677): credentials and key derivation. Both sides authenticate without sending the password.
 
 mod client;
+mod http;
 mod messages;
 mod server;
 mod stored_user;
@@ -14,6 +15,7 @@ use aws_lc_rs::{digest, hmac, pbkdf2};
 
 pub use client::ScramClient;
 pub use dohle_protocol::scram_mechanism::{ScramMechanism, ScramShape};
+pub use http::HttpMessage;
 pub use server::ScramServer;
 pub use stored_user::StoredUser;
 

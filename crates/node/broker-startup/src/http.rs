@@ -7,6 +7,7 @@ mod can_stop;
 mod connections;
 mod health;
 mod readiness;
+mod scram;
 
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::metrics_exporter::Exporter;
 use crate::request_workers::RequestWorkers;
-use auth::{HttpAuth, HttpPeer};
+use auth::{HttpAuth, HttpPeer, Refusal};
 use health::Health;
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -83,8 +84,12 @@ pub(crate) async fn serve(parts: NodeParts, listener: TcpListener, stop: Cancell
 }
 
 async fn metrics(State(port): State<Arc<Port>>, Extension(peer): Extension<HttpPeer>, headers: HeaderMap) -> Response {
-    if let Err(status) = port.auth.admit(&peer, &headers).await {
-        return refusal(status);
+    match port.auth.admit(&peer, &headers).await {
+        Ok(()) => {}
+        Err(Refusal::Status(status)) => return refusal(status),
+        Err(Refusal::Challenge(challenge)) => {
+            return (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, challenge.to_string())]).into_response();
+        }
     }
     let scrape = Box::pin(Arc::clone(&port.parts.metrics).scrape());
     match port.parts.workers.run(scrape).await.flatten() {

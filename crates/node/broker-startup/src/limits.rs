@@ -55,6 +55,9 @@ pub(crate) const HTTP_CONNECTIONS_MAX: usize = 1024;
 /// The most header bytes in one request to the metrics port.
 pub(crate) const HTTP_HEADERS_BYTES_MAX: usize = 64 * 1024;
 
+/// SCRAM logins on the metrics port that wait for their second request.
+pub(crate) const HTTP_SCRAM_SESSIONS_MAX: usize = 64;
+
 /// The minimum interval between two checks for the `/can-stop` endpoint. Each check makes the other brokers connect to one another.
 pub(crate) const CAN_STOP_INTERVAL_MIN: Duration = Duration::from_secs(1);
 

@@ -33,7 +33,7 @@ pub(crate) mod produce;
 pub(crate) mod push_telemetry;
 pub(crate) mod read_share_group_state;
 pub(crate) mod read_share_group_state_summary;
-pub(crate) mod sasl_authenticate;
+pub mod sasl_authenticate;
 pub(crate) mod sasl_handshake;
 pub(crate) mod schema_log;
 pub(crate) mod share_acknowledge;

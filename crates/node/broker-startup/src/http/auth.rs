@@ -7,8 +7,9 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, StatusCode, header};
 use dohle_audit::{AuditLog, Event, Interface, Kind, Outcome, Source};
 use dohle_auth::limits::SCRAM_ITERATIONS_MIN;
-use dohle_auth::scram::{ScramCredential, ScramMechanism};
+use dohle_auth::scram::{HttpMessage, ScramCredential, ScramMechanism};
 use dohle_auth::{HttpCredentials, Mechanism, is_same_secret};
+use dohle_broker::handlers::sasl_authenticate;
 use dohle_metadata::image::ClusterImage;
 use dohle_network::limits::UNAUTHENTICATED_TEXT_MAX;
 use dohle_network::{Authorizer, ClientIdentity, Groups, Principal, RateLimitedLog};
@@ -21,6 +22,8 @@ use dohle_service::system;
 use dohle_tls::ServerTls;
 use tokio::sync::Mutex;
 
+use super::scram::{ScramLogins, ScramStep};
+
 pub(super) struct HttpAuth {
     node: Arc<ReplicaNode>,
     authorizer: Arc<Authorizer>,
@@ -28,6 +31,14 @@ pub(super) struct HttpAuth {
     rate_limited_log: Arc<RateLimitedLog>,
     /// One password is hashed at a time, so unauthenticated peers keep at most one processor busy.
     hashing: Arc<Mutex<()>>,
+    scram: ScramLogins,
+}
+
+pub(super) enum Refusal {
+    /// 401, 403, or 400 for plaintext on a TLS port.
+    Status(StatusCode),
+    /// The login goes on with another request.
+    Challenge(HttpMessage),
 }
 
 #[derive(Clone)]
@@ -46,6 +57,7 @@ impl HttpAuth {
             audit,
             rate_limited_log: Arc::default(),
             hashing: Arc::default(),
+            scram: ScramLogins::default(),
         }
     }
 
@@ -57,14 +69,14 @@ impl HttpAuth {
         self.node.config.metrics_security().is_none()
     }
 
-    /// Authenticates and authorizes a request. The error is 401, 403, or 400 for plaintext on a TLS port. Nothing is cached.
-    pub(super) async fn admit(&self, peer: &HttpPeer, headers: &HeaderMap) -> Result<(), StatusCode> {
+    /// Authenticates and authorizes a request. Nothing is cached.
+    pub(super) async fn admit(&self, peer: &HttpPeer, headers: &HeaderMap) -> Result<(), Refusal> {
         let Some(listener) = self.node.config.metrics_security() else {
             return Ok(());
         };
         // Return 400 instead of 401, which would invite a password in plain text.
         if listener.security.tls.is_some() && !peer.is_encrypted {
-            return Err(StatusCode::BAD_REQUEST);
+            return Err(Refusal::Status(StatusCode::BAD_REQUEST));
         }
         let (principal, groups) = match &listener.security.sasl {
             None => (
@@ -72,13 +84,21 @@ impl HttpAuth {
                 Groups::default(),
             ),
             Some(rules) => {
-                let header = headers.get(header::AUTHORIZATION).ok_or(StatusCode::UNAUTHORIZED)?;
-                match self.authenticate(rules, header.as_bytes()).await {
+                let header = headers
+                    .get(header::AUTHORIZATION)
+                    .ok_or(Refusal::Status(StatusCode::UNAUTHORIZED))?;
+                let outcome = match HttpMessage::parse(header.as_bytes()).map(|message| self.scram_step(rules, &message)) {
+                    Some(Ok(ScramStep::Challenge(challenge))) => return Err(Refusal::Challenge(challenge)),
+                    Some(Ok(ScramStep::Authenticated(user))) => Ok((user, Groups::default())),
+                    Some(Err(reason)) => Err(reason),
+                    None => self.authenticate(rules, header.as_bytes()).await,
+                };
+                match outcome {
                     Ok((user, groups)) => (Principal::user(&user), groups),
                     Err(reason) => {
                         self.log_failure(peer.address, &reason);
                         tokio::time::sleep(rules.failure_delay).await;
-                        return Err(StatusCode::UNAUTHORIZED);
+                        return Err(Refusal::Status(StatusCode::UNAUTHORIZED));
                     }
                 }
             }
@@ -97,7 +117,15 @@ impl HttpAuth {
         authorizer
             .is_none_or(|authorizer| authorizer.may_cluster(Operation::Describe))
             .then_some(())
-            .ok_or(StatusCode::FORBIDDEN)
+            .ok_or(Refusal::Status(StatusCode::FORBIDDEN))
+    }
+
+    fn scram_step(&self, rules: &SaslConfig, message: &HttpMessage) -> Result<ScramStep, String> {
+        if !rules.mechanisms.contains_key(&Mechanism::Scram(message.mechanism)) {
+            return Err(format!("{} is not enabled", message.mechanism));
+        }
+        let image = self.node.quorum.access_image();
+        self.scram.take(message, &sasl_authenticate::users(rules, &image))
     }
 
     /// Verifies an `Authorization` header. Returns the user name and its groups, or the reason for the log.

@@ -83,6 +83,16 @@ pub(crate) async fn handle(
     response.into()
 }
 
+/// The users of a listener, without delegation tokens.
+pub fn users<'a>(rules: &'a SaslConfig, image: &'a ClusterImage) -> impl Users + 'a {
+    KnownUsers {
+        rules,
+        image,
+        outgoing: None,
+        delegation_key: None,
+    }
+}
+
 struct KnownUsers<'a> {
     rules: &'a SaslConfig,
     image: &'a ClusterImage,

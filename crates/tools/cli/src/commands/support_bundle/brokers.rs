@@ -6,11 +6,16 @@ use anyhow::{Context, anyhow, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use dohle_auth::scram::HttpMessage;
+use dohle_auth::{ClientExchange, Mechanism};
 use dohle_client::admin::configs::{ConfigEntry, Resource};
-use dohle_client::{Admin, ClientConfig, LoginModules, Properties};
+use dohle_client::{Admin, ClientConfig, LoginModules, LoginSource, Properties};
 use dohle_service::host_port;
 use futures_util::future::join_all;
 use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
+use hyper::{Response, header};
+use uuid::Uuid;
 
 use super::Part;
 use super::redactor::HIDDEN;
@@ -81,7 +86,7 @@ impl Cluster<'_> {
         ]
     }
 
-    /// Asks only the host that the broker advertises, and sends the password only over TLS.
+    /// Asks only the host that the broker advertises, and sends the password without TLS only if it travels in clear text anyway.
     async fn metrics(&self, host: &str, entries: &[ConfigEntry]) -> anyhow::Result<String> {
         let setting = |name: &str| {
             entries
@@ -96,15 +101,22 @@ impl Cluster<'_> {
         let address = host_port::join(host, port.context("metrics.listener has no port")?);
         let is_secured = setting("metrics.security.listener.name").is_some();
         let tls = self.config.security.tls.as_ref().filter(|_| is_secured);
-        // Without TLS, only a password that travels in clear text anyway is sent.
-        let may_log_in = is_secured && (tls.is_some() || self.client.get("sasl.mechanism") == Some("PLAIN"));
-        let mut request = hyper::Request::builder();
-        if let Some(authorization) = self.basic_authorization().filter(|_| may_log_in) {
-            request = request.header(hyper::header::AUTHORIZATION, authorization);
-        }
         let url = format!("{}://{address}/metrics", if tls.is_some() { "https" } else { "http" });
-        let response = dohle_client::http::send(&url, tls, self.timeout, request, Bytes::new()).await;
-        let response = response.map_err(|error| anyhow!("{url}: {error}"))?;
+        let get = async |authorization: Option<String>| {
+            let mut request = hyper::Request::builder();
+            if let Some(authorization) = authorization {
+                request = request.header(header::AUTHORIZATION, authorization);
+            }
+            let response = dohle_client::http::send(&url, tls, self.timeout, request, Bytes::new()).await;
+            response.map_err(|error| anyhow!("{url}: {error}"))
+        };
+        let response = if !is_secured {
+            get(None).await?
+        } else if tls.is_some() || self.client.get("sasl.mechanism") == Some("PLAIN") {
+            get(self.basic_authorization()).await?
+        } else {
+            self.with_scram(get).await?
+        };
         ensure!(
             response.status().is_success(),
             "{url}: the response status is {}",
@@ -113,6 +125,28 @@ impl Cluster<'_> {
         let body = Limited::new(response.into_body(), BUNDLE_PART_BYTES_MAX).collect().await;
         let body = body.map_err(|error| anyhow!("{url}: {error}"))?.to_bytes();
         Ok(String::from_utf8_lossy(&body).into_owned())
+    }
+
+    /// Logs in with two requests, if the client has a SCRAM password. Returns the last response.
+    async fn with_scram(
+        &self,
+        get: impl AsyncFn(Option<String>) -> anyhow::Result<Response<Incoming>>,
+    ) -> anyhow::Result<Response<Incoming>> {
+        let Some(LoginSource::Password(login)) = &self.config.security.login else {
+            return get(None).await;
+        };
+        let Mechanism::Scram(mechanism) = login.mechanism else {
+            return get(None).await;
+        };
+        let send = async |session, data| get(Some(HttpMessage { mechanism, session, data }.to_string())).await;
+        let nonce = format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
+        let (mut exchange, first) = ClientExchange::begin(login, &nonce);
+        let response = send(None, first).await?;
+        let challenge = response.headers().get(header::WWW_AUTHENTICATE);
+        let Some(challenge) = challenge.and_then(|value| HttpMessage::parse(value.as_bytes())) else {
+            return Ok(response);
+        };
+        send(challenge.session, exchange.take(&challenge.data)?.unwrap_or_default()).await
     }
 
     fn basic_authorization(&self) -> Option<String> {
