@@ -230,8 +230,16 @@ def test_a_server_does_not_start_empty_in_another_directory(laptop: Laptop, line
     laptop.start(elsewhere).wait_for()
 
 
-def test_a_single_node_does_not_start_empty_without_its_volume(laptop: Laptop) -> None:
-    line = f"bin/kafka-server-start.sh --data-dir {laptop.folder}/volume/data"
+def test_a_second_dev_cluster_starts_in_another_directory(laptop: Laptop) -> None:
+    laptop.run("mkdir elsewhere")
+    for folder in (".", "elsewhere"):
+        laptop.start(f"env --chdir={folder} {BINARY} dev --nodes 1").wait_for().stop()
+
+
+# Kafka 4's file for one node names that node as the bootstrap server.
+@pytest.mark.parametrize("more", ["", "config/kraft/server.properties --override controller.quorum.bootstrap.servers=localhost:9093"])
+def test_a_single_node_does_not_start_empty_without_its_volume(laptop: Laptop, more: str) -> None:
+    line = f"bin/kafka-server-start.sh {more} --data-dir {laptop.folder}/volume/data"
     laptop.run("mkdir volume")
     laptop.start(f"unshare --mount sh -ec 'mount -t tmpfs none volume; exec {line}'").wait_for().stop()
     assert "is not mounted" in laptop.start(line).failure()

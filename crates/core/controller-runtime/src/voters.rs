@@ -189,7 +189,7 @@ fn formatted(config: &NodeConfig, disk: &dyn Disk) -> Result<Option<Voters>, Vot
 }
 
 /// Whether the bootstrap servers name any other node than this one. Such a node never forms a quorum by itself.
-fn bootstraps_from_others(config: &NodeConfig) -> bool {
+pub fn bootstraps_from_others(config: &NodeConfig) -> bool {
     match config.quorum.bootstrap.as_slice() {
         [] => false,
         [only] if !config.quorum.has_join_token => !config.listeners.controllers.iter().any(|listener| is_own(listener, only)),

@@ -5,6 +5,7 @@ use std::future::pending;
 use std::path::{Path, PathBuf};
 
 use dohle_controller_runtime::identity;
+use dohle_controller_runtime::voters::bootstraps_from_others;
 use dohle_node_config::config::NodeConfig;
 use dohle_service::data_location::DataLocation;
 use dohle_storage::{Disk, MetaProperties, RealDisk};
@@ -49,7 +50,7 @@ impl EarlierData {
 
     /// Fails if the volume is not mounted, and the node knows no other controller from which it could copy the metadata.
     pub(super) fn check_volume(&self, config: &NodeConfig) -> Result<(), MainError> {
-        let is_alone = config.roles.controller && config.quorum.voters.len() <= 1 && config.quorum.bootstrap.is_empty();
+        let is_alone = config.roles.controller && config.quorum.voters.len() <= 1 && !bootstraps_from_others(config);
         let location = self.location.as_ref().filter(|_| is_alone);
         location.map_or(Ok(()), |location| location.check_volume(has_data).map_err(in_log_dirs))
     }

@@ -84,7 +84,8 @@ impl DevArgs {
             host: "localhost",
             listen_host: listen_host(),
             ports: ports.collect(),
-            data_dir: self.data_dir.clone(),
+            // With a relative path, the nodes would refuse to start a second cluster in another working directory.
+            data_dir: std::path::absolute(&self.data_dir).unwrap_or_else(|_| self.data_dir.clone()),
         }
     }
 
