@@ -421,6 +421,31 @@ def test_a_snapshot_that_takes_over_the_store_sets_later_uploads_aside(own: Call
     assert "were set aside" in copy.said()
 
 
+def test_a_snapshot_that_takes_over_the_store_sets_a_later_compaction_aside(own: Callable[..., TieredNode]) -> None:
+    first = own("first", **{"remote.log.backup.interval.ms": 3_600_000}).start()
+    log = Topic(first, "t", cleanup_policy="compact", min_cleanable_dirty_ratio=0, min_compaction_lag_ms=1 << 50, segment_ms=100)
+    producer = log.producer()
+    # The last record is too young for compaction, so the head stays.
+    for key, timestamp in [(b"kept", FIRST_MS), (b"changed", FIRST_MS), (b"changed", FIRST_MS), (b"young", int(time.time() * 1000))]:
+        producer.produce("t", b"value", key=key, partition=0, timestamp=timestamp)
+        assert producer.flush(tiered.TIMEOUT_S) == 0
+        wait("it is uploaded", lambda: log.offset(PENDING_UPLOAD) == log.offset(LATEST))
+    log.wait_until_tiered(3)
+    copy = own("copy", **{"remote.log.storage.url": f"file://{first.store}"})
+    first.process.send_signal(signal.SIGSTOP)
+    os.waitpid(first.process.pid, os.WUNTRACED)
+    shutil.copytree(first.data, copy.data)
+    first.process.send_signal(signal.SIGCONT)
+    # The result has only offsets that the copy knows, but the objects that the copy names are gone.
+    log.alter(min_compaction_lag_ms=3_600_000)
+    wait("the old objects are replaced", lambda: len(log.objects()) == 1)
+    first.kill()
+    later = {path: path.read_bytes() for path in first.store.glob("topics/*/0/*.cleaned")}
+    copy.start()
+    wait("the partition is swept", lambda: not any(path.exists() for path in later))
+    assert later and {path: path.with_name(f"set-aside-{path.name}").read_bytes() for path in later} == later
+
+
 def test_the_file_of_an_upload_that_was_killed_is_deleted(own: Callable[..., TieredNode]) -> None:
     node = own()
     left = node.store / "topics/deleted/0/object.log#1"
