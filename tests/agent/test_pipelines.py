@@ -238,3 +238,24 @@ def test_agents_with_one_name_and_one_user_keep_their_own_events(make_agent: Mak
     assert [agent["name"] for agent in json.loads((tmp_path / ".flume/agents/a1.json").read_text())] == ["a1", "a1~2"]
     web.start()
     poll("it has them again", lambda: web.counted("CHANNEL.c1", "ChannelSize") == 6, WAIT_S, explain=web.log)
+
+
+def test_a_second_pipeline_reads_the_same_log_from_its_beginning(make_agent: MakeAgent, tmp_path: Path) -> None:
+    source = {"type": "TAILDIR", "filegroups": "f1", "filegroups.f1": log_with(tmp_path / "logs", "line")}
+    for name in ("search", "archive"):
+        out = tmp_path / f"{name}-out"
+        agent = make_agent(*pipeline(source, {"type": "memory"}, rolling(out)), name=name, environment={"HOME": str(tmp_path)}).start()
+        poll("the line arrives", lambda out=out: written(out) == ["line"], WAIT_S, explain=agent.log)
+        assert agent.stop() == 0
+
+
+def test_the_backlog_of_a_default_file_channel_is_adopted(make_agent: MakeAgent, tmp_path: Path) -> None:
+    home = {"HOME": str(tmp_path)}
+    old = make_agent(*pipeline({"type": "seq", "totalEvents": 3}, {"type": "file"}, None), name="old", environment=home).start()
+    poll("it has the events", lambda: old.counted("CHANNEL.c1", "ChannelSize") == 3, WAIT_S, explain=old.log)
+    assert old.stop() == 0
+    new = make_agent(*pipeline(None, {"type": "file"}, rolling(tmp_path / "out")), name="new", environment=home).start()
+    assert new.process.wait(WAIT_S) == 1 and f"`dohle agent adopt {new.folder}/collector.conf --name a1`" in new.log()
+    command(new, "adopt")
+    new.start()
+    poll("the backlog arrives", lambda: written(tmp_path / "out") == ["0", "1", "2"], WAIT_S, explain=new.log)

@@ -7,6 +7,8 @@ mod file;
 mod log;
 mod memory;
 
+pub(crate) use file::DirClaim;
+
 pub(crate) const CHANNELS: &[Known<MakeChannel>] = &[
     Known {
         names: &["log"],

@@ -96,7 +96,8 @@ impl Installation {
                 .enumerate()
                 .find_map(|(index, other)| Some((index, other.backlog(root)?)))
         };
-        let index = match self.position_in(&known).ok_or_else(with_backlog) {
+        let replaced = || self.predecessor_in(&known).filter(|_| access == Access::Adopt);
+        let index = match self.position_in(&known).or_else(replaced).ok_or_else(with_backlog) {
             Ok(index) => index,
             Err(Some((index, _))) if access == Access::Adopt => index,
             Err(Some((index, backlog))) => {
@@ -138,6 +139,13 @@ impl Installation {
             .filter(|index| same_file.len() == 1 && known[**index].text != self.text);
         let moved = || known.iter().position(|other| other.destination == self.destination);
         unchanged.or(edited).copied().or_else(moved)
+    }
+
+    /// The only agent that had this file, or whose file is gone. Its positions are worth adopting even without a backlog.
+    fn predecessor_in(&self, known: &[Installation]) -> Option<usize> {
+        let is_replaced = |other: &Installation| other.file == self.file || !Path::new(&other.file).exists();
+        let mut candidates = (0..known.len()).filter(|index| is_replaced(&known[*index]));
+        candidates.next().filter(|_| candidates.next().is_none())
     }
 
     /// One of its files that has undelivered events.
@@ -206,5 +214,17 @@ mod tests {
         for access in [Access::Adopt, Access::Claim] {
             assert_eq!(name(root, "/new", "2", 2, access).unwrap(), "a1");
         }
+    }
+
+    #[test]
+    fn an_agent_with_other_variables_can_adopt_its_former_files() {
+        let home = tempfile::tempdir().unwrap();
+        let root = home.path();
+        let [web, payroll] = ["web", "payroll"].map(|file| root.join(file).display().to_string());
+        fs::write(&web, "").unwrap();
+        fs::write(&payroll, "").unwrap();
+        assert_eq!(name(root, &web, "1", 1, Access::Claim).unwrap(), "a1");
+        assert_eq!(name(root, &payroll, "2", 2, Access::Adopt).unwrap(), "a1~2");
+        assert_eq!(name(root, &web, "1", 3, Access::Adopt).unwrap(), "a1");
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use dohle_agent_config::names;
 
+use crate::channels::DirClaim;
 use crate::dead_letters::LetterTopics;
 use crate::id_tag::Digest;
 use crate::installation::Installation;
@@ -52,6 +53,8 @@ pub(crate) struct Pipeline {
     pub(crate) letter_topics: Option<Arc<LetterTopics>>,
     /// Added by the component: the default names that it uses in a cluster.
     pub(crate) claims: Vec<Arc<Claim>>,
+    /// Added by the component: the default directory that it uses.
+    pub(crate) dir_claims: Vec<DirClaim>,
     /// Added by the component: what it has used of the above. A reload restarts it when that changes.
     pub(crate) fingerprint: String,
 }

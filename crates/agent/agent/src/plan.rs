@@ -8,7 +8,7 @@ use std::sync::Arc;
 use dohle_agent_config::{AgentText, Kind, Outside, Problem, Severity};
 
 use crate::channel::OpenChannel;
-use crate::channels::{self, CHANNELS};
+use crate::channels::{self, CHANNELS, DirClaim};
 use crate::dead_letters::{DeadLetters, LetterTopics};
 use crate::delivery::Deferral;
 use crate::installation::{Access, Installation};
@@ -34,6 +34,7 @@ pub(crate) struct Plan {
     /// The agent's name in the names of its files.
     pub(crate) local_name: String,
     pub(crate) claims: Vec<Arc<Claim>>,
+    pub(crate) dir_claims: Vec<DirClaim>,
     pub(crate) channels: Vec<ChannelPlan>,
     pub(crate) sources: Vec<SourcePlan>,
     pub(crate) deliveries: Vec<DeliveryPlan>,
@@ -200,6 +201,7 @@ impl Reading {
     fn finish<T>(&mut self, mut settings: Settings, made: Option<T>) -> Option<T> {
         let made = made.filter(|_| !settings.has_errors());
         self.plan.claims.append(&mut settings.pipeline.claims);
+        self.plan.dir_claims.append(&mut settings.pipeline.dir_claims);
         self.problems.extend(settings.finish());
         made
     }

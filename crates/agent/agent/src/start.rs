@@ -163,6 +163,10 @@ fn losses(arguments: &Arguments) -> Result<(), String> {
 fn adopt(arguments: &Arguments) -> Result<(), String> {
     start_log(&arguments.properties, Progress::on_stderr());
     let plan = load_valid(arguments, Access::Adopt)?;
+    for claim in &plan.dir_claims {
+        let adopted = claim.adopt();
+        adopted.map_err(|failure| format!("cannot take over the file channel; stop the agent that it belongs to: {failure}"))?;
+    }
     for claim in &plan.claims {
         block_on(claim.adopt())?;
     }

@@ -32,12 +32,14 @@ use crate::settings::Settings;
 use crate::space::{Capacity, ChannelSpace, Reserved, Used};
 
 mod marker;
+mod owner;
 mod position;
 mod records;
 mod taker;
 mod undelivered;
 
 use marker::Marker;
+pub(crate) use owner::DirClaim;
 use position::PositionFile;
 use taker::FileTaker;
 use undelivered::Undelivered;
@@ -80,8 +82,8 @@ struct Config {
     name: String,
     /// `dataDirs`; never empty.
     dirs: Vec<PathBuf>,
-    /// The agent's local name if `dataDirs` is the default, which all agents of a user have.
-    owner: Option<String>,
+    /// If `dataDirs` is the default, which all agents of a user have.
+    owner: Option<DirClaim>,
     marker: Marker,
     capacity: Capacity,
     segment_bytes: u32,
@@ -122,10 +124,11 @@ struct Cursor {
 
 pub(super) fn make(settings: &mut Settings) -> Option<OpenChannel> {
     let mut dirs = Vec::from_iter(settings.names("dataDirs").into_iter().map(PathBuf::from));
-    let owner = dirs.is_empty().then(|| settings.local_name().to_owned());
-    if dirs.is_empty() {
+    let owner = dirs.is_empty().then(|| {
         dirs.push(home().join(".flume/file-channel/data"));
-    }
+        DirClaim::new(dirs[0].join(DIR), &settings.pipeline.installation)
+    });
+    settings.pipeline.dir_claims.extend(owner.clone());
     if dirs.len() > 1 {
         settings.warn(
             "dataDirs",
@@ -199,7 +202,7 @@ impl FileChannel {
         log.sync()?;
         let (start, end) = (log.log_start_offset().0, log.log_end_offset().0);
         let next = position.next.clamp(start, end);
-        config.claim(end - next)?;
+        config.owner.as_ref().map_or(Ok(()), |owner| owner.claim(end - next))?;
         let missing = (next - position.next).max(0) + (position.synced - end.max(position.next)).max(0);
         if missing > 0 {
             if had_position {
@@ -266,21 +269,6 @@ impl Config {
             );
         }
         true
-    }
-
-    /// Fails if the default directory has the backlog of another agent.
-    fn claim(&self, backlog: i64) -> Result<(), Failure> {
-        let Some(owner) = &self.owner else { return Ok(()) };
-        let path = self.dir().join(DIR).join("owner");
-        match std::fs::read_to_string(&path) {
-            Ok(other) if other == *owner => Ok(()),
-            Ok(other) if backlog > 0 => Err(Failure::new(format!(
-                "it has {backlog} undelivered events of another agent, {other}. If this agent replaces that one, set dataDirs={}. Otherwise \
-                 set dataDirs to a directory of its own",
-                self.dir().display()
-            ))),
-            _ => Ok(RealDisk::new().replace(&path, owner.as_bytes())?),
-        }
     }
 
     fn record_loss(&self, events: i64, reason: String) {

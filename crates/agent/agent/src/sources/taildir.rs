@@ -91,7 +91,8 @@ fn position_file(settings: &mut Settings) -> Location {
     let home = std::env::var_os("HOME").map_or_else(|| PathBuf::from("."), PathBuf::from);
     Location::Default {
         folder: home.join(".flume"),
-        source: format!("{}.{}", settings.agent(), settings.name()),
+        source: format!("{}.{}", settings.local_name(), settings.name()),
+        former: format!("{}.{}", settings.agent(), settings.name()),
     }
 }
 

@@ -42,9 +42,10 @@ fn bodies(batch: &[Taken]) -> Vec<String> {
 #[tokio::test]
 async fn the_default_directory_passes_to_another_agent_only_without_a_backlog() {
     let folder = tempfile::tempdir().unwrap();
+    let claim = |agent: &str| DirClaim::new(folder.path().join(DIR), &crate::installation::Installation::alone(agent));
     let open = |owner: Option<&str>| {
         FileChannel::open(Config {
-            owner: owner.map(str::to_owned),
+            owner: owner.map(claim),
             ..config(folder.path())
         })
     };
@@ -55,6 +56,12 @@ async fn the_default_directory_passes_to_another_agent_only_without_a_backlog() 
     for owner in [Some("payroll"), None] {
         assert_eq!(open(owner).unwrap().len(), 3);
     }
+    assert!(refusal.contains("run `dohle agent adopt "), "{refusal}");
+    let running = open(Some("payroll")).unwrap();
+    assert!(claim("web").adopt().is_err());
+    drop(running);
+    claim("web").adopt().unwrap();
+    assert_eq!(open(Some("web")).unwrap().len(), 3);
     assert_eq!(std::fs::metadata(folder.path().join(DIR)).unwrap().permissions().mode() & 0o027, 0);
 }
 

@@ -1,7 +1,8 @@
 //! Where a source keeps its positions, without overwriting those of another source.
 //!
-//! The default is `~/.flume/taildir/AGENT.SOURCE.HASH.json`, where the hash covers the file groups. A new file starts from the source's
-//! previous one, or from Flume's `~/.flume/taildir_position.json`. A second agent with the same names and groups waits.
+//! The default is `~/.flume/taildir/AGENT.SOURCE.HASH.json`, where `AGENT` is the [local name](crate::installation), and the hash covers the
+//! file groups. A new file starts from the source's previous one, or from Flume's `~/.flume/taildir_position.json`. A second process of
+//! the same pipeline waits.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -15,12 +16,16 @@ use super::positions::{self, Position, Positions};
 /// The default of Flume and of version 0.2.0, for all sources of a user.
 const SHARED_DEFAULT: &str = "taildir_position.json";
 
+/// The extension of an empty file beside positions that belong to one pipeline.
+const OWNED: &str = "owned";
+
 #[derive(Debug, Clone)]
 pub(super) enum Location {
     /// By `positionFile`. Sources that follow different files may name the same one.
     Configured(PathBuf),
-    /// Below `folder`, which is `~/.flume`. `source` is `AGENT.SOURCE`.
-    Default { folder: PathBuf, source: String },
+    /// Below `folder`, which is `~/.flume`. `source` is `AGENT.SOURCE` with the agent's local name, and `former` with its plain
+    /// one, which all agents of that name used up to 0.7.0.
+    Default { folder: PathBuf, source: String, former: String },
 }
 
 pub(super) struct PositionFile {
@@ -38,23 +43,28 @@ pub(super) struct Saved {
 
 impl PositionFile {
     pub(super) fn open(location: &Location, groups: &[Group]) -> io::Result<(PositionFile, Saved)> {
-        let (folder, source) = match location {
+        let (folder, source, former) = match location {
             Location::Configured(path) => {
                 let (path, saved) = (path.clone(), load(path, groups)?);
                 return Ok((PositionFile { path, lock: None }, saved));
             }
-            Location::Default { folder, source } => (folder, source.replace('/', "_")),
+            Location::Default { folder, source, former } => (folder, source.replace('/', "_"), former.replace('/', "_")),
         };
-        // Most agents are called a1 and most sources r1, so the name also depends on the files that are followed.
         let mut described: Vec<String> = groups.iter().map(Group::describe).collect();
         described.sort();
-        let path = folder.join(format!("taildir/{source}.{:08x}.json", checksum(described.join("\n").as_bytes())));
+        let hash = checksum(described.join("\n").as_bytes());
+        let [path, former] = [&source, &former].map(|name| folder.join(format!("taildir/{name}.{hash:08x}.json")));
         let lock = match lock(&path) {
             Ok(lock) => Some(lock),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(explain(&path, &error)),
             // Such as a read-only home: saving the positions will report it.
             Err(_) => None,
         };
+        if lock.is_some() {
+            take_over(&former, &path).map_err(|error| explain(&former, &error))?;
+            // If this fails, saving the positions does too.
+            let _ = File::create(path.with_extension(OWNED));
+        }
         let saved = if path.exists() {
             load(&path, groups)?
         } else {
@@ -101,6 +111,23 @@ fn load(path: &Path, groups: &[Group]) -> io::Result<Saved> {
     Ok(Saved { positions, at })
 }
 
+/// Moves a file of 0.7.0 or earlier, which names no pipeline, to the first one that follows its groups.
+fn take_over(former: &Path, path: &Path) -> io::Result<()> {
+    if path.exists() || !former.exists() {
+        return Ok(());
+    }
+    match lock(former) {
+        Ok(lock) => {
+            let is_owned = former.with_extension(OWNED).exists();
+            let moved = if is_owned { Ok(()) } else { fs::rename(former, path) };
+            let _ = lock.unlock();
+            moved
+        }
+        // A running agent owns it.
+        Err(_) => Ok(()),
+    }
+}
+
 /// For a source without a file of its own: what it stored before its groups were changed, or else what is in the shared default.
 fn inherit(folder: &Path, source: &str, groups: &[Group]) -> io::Result<Saved> {
     let entries = fs::read_dir(folder.join("taildir")).into_iter().flatten().flatten();
@@ -127,7 +154,7 @@ fn lock(path: &Path) -> io::Result<File> {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(io::Error::new(
             io::ErrorKind::WouldBlock,
-            "is in use by another agent with the same names and file groups; give each a positionFile of its own",
+            "is in use by another agent with the same names, sinks and file groups; give each a positionFile of its own",
         )),
         Err(TryLockError::Error(error)) => Err(error),
     }

@@ -141,6 +141,7 @@ impl World {
             source.choices.position_file = Location::Default {
                 folder: self.root.path().to_owned(),
                 source: "a1.r1".to_owned(),
+                former: "a1.r1".to_owned(),
             };
             start(source, &self.losses, self.open_files_max)
         })

@@ -423,7 +423,11 @@ fn each_source_has_a_default_position_file_that_starts_from_the_shared_one() {
     let start = |name: &str, pattern: &str| {
         let mut source = source(logs.folder.path(), pattern, &[]);
         let (folder, name) = (logs.path(".flume"), name.to_owned());
-        source.choices.position_file = Location::Default { folder, source: name };
+        source.choices.position_file = Location::Default {
+            folder,
+            former: name.clone(),
+            source: name,
+        };
         try_start(source, &logs.losses, 100)
     };
     logs.write("1\n2\n");
@@ -443,4 +447,34 @@ fn each_source_has_a_default_position_file_that_starts_from_the_shared_one() {
     first.stop();
     logs.write("3\n");
     assert_eq!(read(&mut start("a1.r1", ".*log").unwrap()), ["3"]);
+}
+
+#[test]
+fn default_positions_belong_to_one_pipeline_and_survive_the_upgrade() {
+    let logs = Logs::new();
+    let run = |agent: &str| {
+        let mut source = source(logs.folder.path(), "app.log", &[]);
+        source.choices.position_file = Location::Default {
+            folder: logs.path(".flume"),
+            source: format!("{agent}.r1"),
+            former: "a1.r1".to_owned(),
+        };
+        let mut tail = start(source, &logs.losses, 100);
+        let lines = read(&mut tail);
+        tail.stop();
+        lines
+    };
+    logs.write("1\n");
+    assert_eq!(run("a1"), ["1"]);
+    assert_eq!(run("a1~2"), ["1"]);
+    // As 0.7.0 has left them.
+    let paths = fs::read_dir(logs.path(".flume/taildir"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    for path in paths.filter(|path| path.extension().unwrap() == "owned") {
+        fs::remove_file(path).unwrap();
+    }
+    logs.write("2\n");
+    assert_eq!(run("a1~3"), ["2"]);
+    assert_eq!(run("a1"), ["1", "2"]);
 }
