@@ -142,6 +142,26 @@ def test_a_source_skips_records_only_at_its_first_start(broker: Node, topic: str
     assert "before" not in written(out)
 
 
+@pytest.mark.parametrize("lacks", ["offsets", "topic"])
+def test_a_source_without_disk_and_offsets_skips_nothing(
+    broker: Node, topic: str, make_agent: MakeAgent, tmp_path: Path, lacks: str
+) -> None:
+    group, out = f"{topic} readers", tmp_path / "out"
+    source = {"type": "kafka", "kafka.bootstrap.servers": broker.address, "kafka.topics.regex": topic, "kafka.consumer.group.id": group}
+    lines = pipeline(source, {"type": "memory"}, rolling(out))
+    admin, owners = AdminClient({"bootstrap.servers": broker.address}), f"{topic}_readers.dohle-owners"
+    if lacks == "offsets":
+        create(broker, topic)
+    agent = make_agent(*lines).start()
+    poll("the start is noted", lambda: owners in admin.list_topics().topics and offsets(broker, owners)[1], WAIT_S, explain=agent.log)
+    assert agent.stop() == 0
+    if lacks == "offsets":
+        admin.delete_consumer_groups([group])[group].result()
+    produce(broker, topic, "while stopped")
+    pod = make_agent(*lines, name="new-disk").start()
+    poll("the record arrives", lambda: written(out) == ["while stopped"], WAIT_S, explain=pod.log)
+
+
 @pytest.mark.parametrize("reader", ["source", "channel"])
 def test_a_copy_has_the_committed_records_as_they_were(broker: Node, topic: str, make_agent: MakeAgent, reader: str) -> None:
     records = [(number.to_bytes(4), b"\xff", [("h", b"\xfe"), ("h", None), ("t", b"text")]) for number in range(200, 210)]

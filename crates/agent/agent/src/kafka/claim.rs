@@ -6,29 +6,23 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use dohle_client::admin::offsets::at;
-use dohle_client::config::IsolationLevel;
-use dohle_client::consumer::{ConsumeError, StartAt};
-use dohle_client::{Admin, ClientConfig, ClientError, Cluster, Consumer, ProducerRecord, TopicPartition};
+use dohle_client::{ClientConfig, ClientError, Cluster};
 use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 
-use super::creation::{ensure_topic, is_forbidden, topic_exists, unlimited_retention};
-use super::{Subscription, TopicWriter};
+use super::Subscription;
+use super::owners::{OwnersError, OwnersTopic};
 use crate::failure::Failure;
 use crate::installation::Access;
-use crate::limits::{BACKOFF, CLAIM_CONNECT_MAX, CLAIM_MAX, GROUP_POLLED_EVERY};
+use crate::limits::{BACKOFF, CLAIM_CONNECT_MAX, CLAIM_MAX};
 use crate::outage::Outage;
 use crate::settings::Settings;
 use crate::this_machine;
 
-pub(super) const OWNERS_SUFFIX: &str = ".dohle-owners";
-
 #[derive(Debug)]
 pub(crate) struct Claim {
     client: ClientConfig,
-    /// The topic with the claims.
-    owners: Arc<str>,
+    owners: OwnersTopic,
     claimed: Claimed,
     owner: Owner,
     adopt_command: String,
@@ -64,20 +58,11 @@ enum ClaimError {
     Unavailable(Failure),
 }
 
-impl From<ClientError> for ClaimError {
-    fn from(error: ClientError) -> ClaimError {
-        match is_forbidden(&error) {
-            true => ClaimError::Forbidden(error.into()),
-            false => ClaimError::Unavailable(error.into()),
-        }
-    }
-}
-
-impl From<ConsumeError> for ClaimError {
-    fn from(error: ConsumeError) -> ClaimError {
-        match error {
-            ConsumeError::Client(reason) | ConsumeError::Partition { reason, .. } => reason.into(),
-            other => ClaimError::Unavailable(other.into()),
+impl<E: Into<OwnersError>> From<E> for ClaimError {
+    fn from(error: E) -> ClaimError {
+        match error.into() {
+            OwnersError::Forbidden(failure) => ClaimError::Forbidden(failure),
+            OwnersError::Unavailable(failure) => ClaimError::Unavailable(failure),
         }
     }
 }
@@ -97,7 +82,7 @@ impl Claim {
         let pipeline = &mut settings.pipeline;
         let claim = Arc::new(Claim {
             client: client.clone(),
-            owners: format!("{name}{OWNERS_SUFFIX}").into(),
+            owners: OwnersTopic::of(name),
             claimed,
             owner: Owner {
                 destination: pipeline.destination,
@@ -186,31 +171,16 @@ impl Claim {
             if unclaimed.is_empty() || access == Access::Read {
                 return Ok(());
             }
-            ensure_topic(&cluster, &self.owners, Some(1), |_| unlimited_retention()).await?;
             let value = serde_json::to_string(&owner).expect("strings and numbers");
-            let record = |key: String| ProducerRecord {
-                partition: Some(0),
-                ..ProducerRecord::new(Arc::clone(&self.owners), Some(key.into()), Some(value.clone().into()))
-            };
-            let writer = TopicWriter::new(super::plain_producer(&self.client));
-            match writer.write(unclaimed.into_iter().map(record).collect()).await.pop() {
-                Some(unwritten) if unwritten.is_denied || unwritten.is_refused => return Err(ClaimError::Forbidden(unwritten.reason)),
-                Some(unwritten) => return Err(ClaimError::Unavailable(unwritten.reason)),
-                None => {}
-            }
+            self.owners.append(&cluster, &self.client, unclaimed, &value).await?;
         }
     }
 
     async fn keys(&self, cluster: &Cluster) -> Result<Vec<String>, ClientError> {
-        let (group, topics) = match &self.claimed {
-            Claimed::Topic(topic) => return Ok(vec![format!("topic {topic}")]),
-            Claimed::Group(group, Subscription::Named(names)) => (group, names.clone()),
-            Claimed::Group(group, topics @ Subscription::Matching(_, pattern)) => {
-                let existing = topics.existing(cluster).await?.into_keys();
-                (group, existing.chain([pattern.as_str().into()]).collect())
-            }
-        };
-        Ok(topics.iter().map(|topic| format!("group {group} on topic {topic}")).collect())
+        match &self.claimed {
+            Claimed::Topic(topic) => Ok(vec![format!("topic {topic}")]),
+            Claimed::Group(group, topics) => topics.keys(cluster, group).await,
+        }
     }
 
     /// The keys for which `own` has to be appended.
@@ -247,27 +217,17 @@ impl Claim {
     /// The present owner of each key.
     async fn read(&self, cluster: &Arc<Cluster>) -> Result<BTreeMap<String, Owner>, ClaimError> {
         let mut owners = BTreeMap::new();
-        if !topic_exists(cluster, &self.owners).await? {
-            return Ok(owners);
-        }
-        let partition = TopicPartition::new(Arc::clone(&self.owners), 0);
-        let latest = BTreeMap::from([(partition.clone(), at::LATEST)]);
-        let ends = Admin::new(Arc::clone(cluster))
-            .list_offsets(&latest, IsolationLevel::ReadUncommitted)
-            .await?;
-        let end = ends.into_values().next().transpose()?.map_or(0, |found| found.offset);
-        let mut consumer = Consumer::new(Arc::clone(cluster), super::plain_consumer(&self.client, None));
-        consumer.assign([(partition.clone(), StartAt::Earliest)]);
-        while consumer.position(&partition).unwrap_or(0) < end {
-            for record in consumer.poll(GROUP_POLLED_EVERY).await? {
-                let key = super::record::text(record.key.as_deref().unwrap_or_default());
-                if let Ok(owner) = serde_json::from_slice::<Owner>(record.value.as_deref().unwrap_or_default())
-                    && owners.get(&key).is_none_or(|earlier| owner.replaces(earlier))
-                {
-                    owners.insert(key, owner);
-                }
+        for (key, value) in self.owners.read(cluster, &self.client).await? {
+            if let Ok(owner) = serde_json::from_slice::<Owner>(&value)
+                && owners.get(&key).is_none_or(|earlier| owner.replaces(earlier))
+            {
+                owners.insert(key, owner);
             }
         }
         Ok(owners)
     }
+}
+
+pub(super) fn group_key(group: &str, topic: &str) -> String {
+    format!("group {group} on topic {topic}")
 }

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use dohle_client::cluster::Topics;
 use dohle_client::config::OffsetReset;
-use dohle_client::consumer::ConsumeError;
-use dohle_client::{Admin, ClientError, Cluster, Consumer, ConsumerConfig};
+use dohle_client::{ClientError, Cluster, Consumer, ConsumerConfig};
 
 use super::TopicFile;
-use super::claim::OWNERS_SUFFIX;
+use super::claim::group_key;
+use super::first_start::FirstStart;
+use super::owners::OWNERS_SUFFIX;
+use crate::failure::Failure;
 use crate::pattern::Pattern;
 
 #[derive(Debug, Clone)]
@@ -43,17 +45,28 @@ impl Subscription {
         Ok(found.map(|topic| (Arc::clone(&topic.name), topic.partitions.len())).collect())
     }
 
+    /// What stands for a group's reading of these topics in an [owners topic](super::owners).
+    pub(super) async fn keys(&self, cluster: &Cluster, group: &str) -> Result<Vec<String>, ClientError> {
+        let topics = match self {
+            Subscription::Named(names) => names.clone(),
+            Subscription::Matching(_, pattern) => self.existing(cluster).await?.into_keys().chain([pattern.as_str().into()]).collect(),
+        };
+        Ok(topics.iter().map(|topic| group_key(group, topic)).collect())
+    }
+
     /// A subscribed consumer. `latest` applies only at the very first start, and to the partitions that exist then.
-    pub(crate) async fn connect(&self, config: &ConsumerConfig, file: &TopicFile) -> Result<Consumer, ConsumeError> {
+    pub(crate) async fn connect(&self, config: &ConsumerConfig, file: &TopicFile) -> Result<Consumer, Failure> {
         let mut consumer = Consumer::connect(config.clone()).await?;
         if config.offset_reset == OffsetReset::Latest {
             let cluster = Arc::clone(consumer.cluster());
-            let has_started = file.read(&reader_name(&cluster, config)).is_some() || self.has_offsets(&cluster, config).await?;
+            let first_start = FirstStart::of(self, config);
+            let has_started = file.read(&reader_name(&cluster, config)).is_some() || first_start.is_over(&cluster).await?;
             let skipped = if has_started {
                 BTreeMap::new()
             } else {
                 self.existing(&cluster).await?
             };
+            tokio::spawn(first_start.note(Arc::downgrade(&cluster), !skipped.is_empty()));
             consumer.limit_latest_to(skipped);
         }
         match self {
@@ -64,13 +77,6 @@ impl Subscription {
             }
         }
         Ok(consumer)
-    }
-
-    async fn has_offsets(&self, cluster: &Arc<Cluster>, config: &ConsumerConfig) -> Result<bool, ClientError> {
-        let groups = [super::group_of(config).to_owned()];
-        let offsets = Admin::new(Arc::clone(cluster)).list_group_offsets(&groups).await?;
-        let offsets = offsets.into_values().next().transpose()?.unwrap_or_default();
-        Ok(offsets.keys().any(|partition| self.contains(&partition.topic)))
     }
 }
 

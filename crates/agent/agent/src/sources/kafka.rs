@@ -66,14 +66,21 @@ fn read(settings: &mut Settings) -> Option<Kafka> {
     // Of older versions of Flume.
     settings.renamed("topic", "kafka.topics");
     settings.renamed("groupId", "kafka.consumer.group.id");
-    if settings.optional("zookeeperConnect").is_some() {
+    let has_zookeeper = settings.optional("zookeeperConnect").is_some();
+    // Flume would go on from the offsets there, so this may not be the first start.
+    let reset = if settings.flag("migrateZookeeperOffsets", true) && has_zookeeper {
+        "earliest"
+    } else {
+        "latest"
+    };
+    if has_zookeeper {
         if settings.optional("kafka.bootstrap.servers").is_none() {
             let reason = "brokers are not looked up in ZooKeeper; replace this key with kafka.bootstrap.servers=HOST:9092,HOST:9092";
             settings.refuse("zookeeperConnect", reason);
         } else {
             settings.warn(
                 "zookeeperConnect",
-                "offsets in ZooKeeper are not read: the group starts at its committed offsets in Kafka",
+                format!("offsets in ZooKeeper are not read: without offsets in Kafka, the default is to start at the {reset} record"),
             );
         }
     }
@@ -93,7 +100,8 @@ fn read(settings: &mut Settings) -> Option<Kafka> {
         settings.optional(key);
     }
     let schemas = Schemas::read(settings);
-    let config = kafka::consumer(settings, &[("group.id", GROUP), ("max.poll.records", &batch_size)])?;
+    let defaults = [("group.id", GROUP), ("max.poll.records", &batch_size), ("auto.offset.reset", reset)];
+    let config = kafka::consumer(settings, &defaults)?;
     let has_default_group = settings.value("kafka.consumer.group.id").is_empty();
     let claim = has_default_group.then(|| Claim::new(settings, &config.client, Claimed::Group(GROUP.to_owned(), topics.clone())));
     let is_forwarded = settings.pipeline.is_forwarded;
@@ -325,6 +333,21 @@ mod tests {
                 "line 4: a1.sources.r1.groupId=readers: the key was renamed to kafka.consumer.group.id",
             ]
         );
+    }
+
+    #[test]
+    fn a_source_whose_offsets_may_be_in_zookeeper_skips_nothing() {
+        use dohle_client::config::OffsetReset;
+        for (migrates, expected) in [("true", OffsetReset::Earliest), ("false", OffsetReset::Latest)] {
+            let pairs = [
+                ("kafka.bootstrap.servers", "localhost:9092"),
+                ("kafka.topics", "t"),
+                ("zookeeperConnect", "localhost:2181"),
+                ("migrateZookeeperOffsets", migrates),
+            ];
+            let source = read(&mut Settings::of_pairs("a1.sources.r1", &pairs)).unwrap();
+            assert_eq!(source.config.offset_reset, expected);
+        }
     }
 
     #[test]

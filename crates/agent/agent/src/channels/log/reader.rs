@@ -124,7 +124,7 @@ impl Reader {
                     Ok(()) => return,
                     Err(error) => Failure::new(error),
                 },
-                Err(error) => Failure::new(error),
+                Err(failure) => failure,
             };
             outage.goes_on(&failure);
             tokio::select! {
