@@ -77,7 +77,7 @@ def test_replay_keeps_what_it_cannot_deliver(make_agent: MakeAgent, search: Sear
     assert "1 delivered, 0 rejected again, 1 unreadable, 1 left for other components" in replay(agent, 1)
     assert file.read_text() == others + "\n"
     assert {key for _, key in search.documents} == ids and numbers(search) == list(range(EVENTS))
-    assert "no sink or log channel k9, only k1" in replay(agent, 1, "--component", "k9")
+    assert "no sink, log channel or decoding source k9, only k1" in replay(agent, 1, "--component", "k9")
 
 
 def test_a_killed_replay_is_resumed(make_agent: MakeAgent, search: Search, soon: Soon) -> None:

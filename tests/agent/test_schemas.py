@@ -1,6 +1,7 @@
 """A Kafka source decodes records into JSON documents."""
 
 import json
+import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
@@ -8,7 +9,7 @@ import pytest
 
 from harness.agent import Agent, pipeline
 from harness.formats import SCHEMAS, USER, WAIT_S, Gateway, RegistryNode
-from harness.node import dohle
+from harness.node import BINARY, dohle
 
 
 def test_an_outage_loses_nothing_and_an_undecodable_record_is_a_dead_letter(
@@ -67,3 +68,36 @@ def test_an_outage_loses_nothing_and_an_undecodable_record_is_a_dead_letter(
     assert int.from_bytes(node.serialize("avro", "late", 1, '"int"')[1:5]) == late
     assert node.consume("out", 5)[-1].value() == b"1"
     assert agent.stop() == 0 and agent.losses() == []
+
+
+@pytest.mark.parametrize("channel", ["memory", "log"])
+def test_a_replay_decodes_and_masks_the_letters_of_a_source(
+    make_agent: Callable[..., Agent], soon: Callable[..., None], tmp_path: Path, request: pytest.FixtureRequest, channel: str
+) -> None:
+    node = RegistryNode(tmp_path / "node")
+    request.addfinalizer(node.kill)
+    gateway = Gateway(node.start())
+    request.addfinalizer(gateway.close)
+    gateway.is_open = True
+    late = int.from_bytes(node.serialize("avro", "first", "a", '"string"')[1:5]) + 1
+    # 1234, as an Avro int.
+    node.produce("in", b"no schema", b"\0" + late.to_bytes(4) + b"\xa4\x13")
+    kafka, out = {"kafka.bootstrap.servers": node.address}, tmp_path / "out"
+    source = {"type": "kafka", "kafka.topics": "in", "kafka.consumer.auto.offset.reset": "earliest", **kafka}
+    source |= {"schema.registry.url": gateway.url, "schema.abandonedIds": late, "interceptors": "i1"}
+    source |= {"interceptors.i1.type": "search_replace", "interceptors.i1.searchPattern": "23", "interceptors.i1.replaceString": "**"}
+    buffer = {"type": channel, **(kafka if channel == "log" else {})}
+    agent = make_agent(*pipeline(source, buffer, {"type": "file_roll", "sink.directory": out})).start()
+    soon(lambda: agent.counted("SOURCE.r1", "DeadLetterCount") == 2, WAIT_S, agent)
+
+    def replay() -> str:
+        arguments = [BINARY, "agent", "replay", agent.folder / "collector.conf", "--component", "r1"]
+        done = subprocess.run(arguments, env=agent.environment, capture_output=True, text=True, check=False, timeout=WAIT_S)
+        assert done.returncode == 1 and "dead letters are left for source r1" in done.stderr, done.stdout + done.stderr
+        return done.stdout
+
+    assert "0 delivered, 2 rejected again" in replay()
+    assert int.from_bytes(node.serialize("avro", "late", 1, '"int"')[1:5]) == late
+    assert "1 delivered, 1 rejected again" in replay()
+    assert "0 delivered, 1 rejected again" in replay()
+    soon(lambda: "".join(path.read_text() for path in out.glob("*")) == "1**4\n", WAIT_S, agent)

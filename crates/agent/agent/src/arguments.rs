@@ -29,7 +29,7 @@ Options:
   -n, --name NAME       the name of the agent; required if the file defines several
   -c, --conf DIR        the directory with flume-env.sh, and Hadoop's core-site.xml and hdfs-site.xml
       --connect         makes check try the address, authentication and permissions of each destination
-      --component NAME  replays only the dead letters of this sink or channel
+      --component NAME  replays only the dead letters of this source, channel or sink
       --metrics ADDRESS serves metrics on this host and port: Flume's JSON, and Prometheus' format
       --no-reload-conf  reloads the configuration only on SIGHUP, not when the file changes
   -D NAME=VALUE         sets the value of ${sys:NAME} in the file

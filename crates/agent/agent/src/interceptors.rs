@@ -154,6 +154,11 @@ impl Dropped {
         false
     }
 
+    /// Whether an event was left out against the configuration.
+    pub(crate) fn has_failures(&self) -> bool {
+        self.failed > 0
+    }
+
     /// To be called once the channels have the rest of the batch: until then, all of it may come again.
     pub(crate) fn count(&self, counters: &SourceCounters) {
         if self.filtered > 0 {

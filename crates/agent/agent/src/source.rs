@@ -8,7 +8,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::channel::{Channel, ChannelFull};
 use crate::counters::{ChannelCounters, SourceCounters};
-use crate::event::Event;
+use crate::dead_letters::DeadLetters;
+use crate::event::{Event, Taken};
 use crate::failure::Failure;
 use crate::interceptors::Chain;
 use crate::loss::Loss;
@@ -26,6 +27,17 @@ pub(crate) trait Source: Send {
     fn probe(&self) -> Option<BoxFuture<'_, Result<String, Failure>>> {
         None
     }
+
+    /// For `dohle agent replay`; `None` if it writes no dead letters.
+    fn into_decoder(self: Box<Self>) -> Option<(Box<dyn LetterDecoder>, Arc<DeadLetters>)> {
+        None
+    }
+}
+
+/// Makes events of a source's dead letters, which hold its input as it came.
+pub(crate) trait LetterDecoder: Send + Sync {
+    /// For each letter its event, or why it still has none.
+    fn decode<'a>(&'a self, letters: &'a [Taken]) -> BoxFuture<'a, Result<Vec<Result<Event, String>>, Failure>>;
 }
 
 /// Reads the settings of a source; `None` if it cannot be had with them. Opens nothing: that is for [`Source::run`].

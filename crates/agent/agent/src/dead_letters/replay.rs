@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::Arc;
+use std::time::Instant;
 
 use super::file::Claim;
 use super::topic::LetterTopic;
@@ -15,6 +16,13 @@ use crate::failure::Failure;
 use crate::limits::BACKOFF;
 use crate::plan::Plan;
 use crate::sink::Sink;
+
+mod source;
+
+use source::SourceSink;
+
+/// Its kind, such as `sink`, and its name.
+type Component = (&'static str, String);
 
 /// Attempts for a batch before the replay gives up on its destination.
 const ATTEMPTS: u32 = 4;
@@ -47,32 +55,58 @@ struct Outcome {
     reasons: Vec<String>,
 }
 
-/// Replays the letters of all sinks and of the named channels, or only of `component`. Fails if any of them is left.
-pub(crate) async fn replay(plan: Plan, channels: &[String], component: Option<&str>, out: &mut dyn Write) -> Result<(), String> {
+/// Replays the letters of all sources and sinks and of the named channels, or only of `component`. Fails if any of them is left.
+pub(crate) async fn replay(mut plan: Plan, channels: &[String], component: Option<&str>, out: &mut dyn Write) -> Result<(), String> {
     let mut targets = BTreeMap::new();
-    for sink in plan.deliveries.into_iter().flat_map(|delivery| delivery.sinks) {
-        let target = Target {
-            sink: sink.sink,
-            dead_letters: Arc::new(sink.dead_letters),
-        };
-        targets.insert(("sink", sink.name), target);
+    let mut outlets = BTreeMap::<String, Vec<Component>>::new();
+    for mut delivery in plan.deliveries {
+        let preferred = delivery.order.candidates(Instant::now()).into_iter();
+        let sinks = preferred.map(|index| ("sink", delivery.sinks[index].name.clone()));
+        outlets.entry(delivery.channel).or_default().extend(sinks);
+        for sink in delivery.sinks {
+            let target = Target {
+                sink: sink.sink,
+                dead_letters: Arc::new(sink.dead_letters),
+            };
+            targets.insert(("sink", sink.name), target);
+        }
     }
     for channel in plan.channels.iter().filter(|channel| channels.contains(&channel.name)) {
         let opened = (channel.open)(Arc::default()).await;
         let opened = opened.map_err(|failure| format!("channel {} cannot be opened: {failure}", channel.name))?;
-        targets.extend(opened.replay_target().map(|target| (("channel", channel.name.clone()), target)));
-    }
-    if let Some(component) = component {
-        let names: Vec<String> = targets.keys().map(|(_, name)| name.clone()).collect();
-        targets.retain(|(_, name), _| name == component);
-        if targets.is_empty() {
-            return Err(format!("there is no sink or log channel {component}, only {}", names.join(", ")));
+        if let Some(target) = opened.replay_target() {
+            targets.insert(("channel", channel.name.clone()), target);
+            outlets.insert(channel.name.clone(), vec![("channel", channel.name.clone())]);
         }
     }
+    let sources = plan.sources.iter_mut();
+    let sources = Vec::from_iter(sources.filter_map(|source| Some(((source.make)(&mut source.settings)?.into_decoder()?, &*source))));
+    let names = sources.iter().map(|(_, source)| &*source.name);
+    let names = Vec::from_iter(names.chain(targets.keys().map(|(_, name)| &**name)));
+    if let Some(component) = component.filter(|component| !names.contains(component)) {
+        return Err(format!(
+            "there is no sink, log channel or decoding source {component}, only {}",
+            names.join(", ")
+        ));
+    }
+    let is_wanted = |name: &str| component.is_none_or(|component| component == name);
     let mut unfinished = Vec::new();
+    for ((decoder, dead_letters), source) in sources.into_iter().filter(|(_, source)| is_wanted(&source.name)) {
+        let mut sink = SourceSink {
+            decoder,
+            interceptors: &source.interceptors,
+            selector: &source.selector,
+            channels: &source.channels,
+            outlets: &outlets,
+            targets: &mut targets,
+        };
+        let title = format!("source {}", source.name);
+        let is_done = replay_into(&mut sink, &dead_letters, &title, out).await;
+        unfinished.extend((!is_done).then_some(title));
+    }
     for ((kind, name), mut target) in targets {
         let title = format!("{kind} {name}");
-        let is_done = target.replay(&title, out).await;
+        let is_done = !is_wanted(&name) || replay_into(&mut *target.sink, &target.dead_letters, &title, out).await;
         target.sink.close().await;
         unfinished.extend((!is_done).then_some(title));
     }
@@ -82,27 +116,25 @@ pub(crate) async fn replay(plan: Plan, channels: &[String], component: Option<&s
     Err(format!("dead letters are left for {}", unfinished.join(", ")))
 }
 
-impl Target {
-    /// Returns whether all its letters are delivered.
-    async fn replay(&mut self, title: &str, out: &mut dyn Write) -> bool {
-        let Some(store) = self.dead_letters.store() else {
-            let _ = writeln!(out, "{title}: keeps no dead letters (deadLetters=retry)");
-            return true;
-        };
-        let mut replay = Replay {
-            sink: &mut *self.sink,
-            store,
-            outcome: Outcome::default(),
-        };
-        // The file comes first: it takes what the topic refuses, which must not be replayed twice.
-        let ended = replay.drain_file().await;
-        let mut is_done = replay.report(&format!("{title}, {}", store.file.path().display()), ended, out);
-        if let Some(topic) = &store.topic {
-            let ended = replay.drain_topic(topic).await;
-            is_done &= replay.report(&format!("{title}, topic {}", topic.name), ended, out);
-        }
-        is_done
+/// Returns whether all the letters are delivered.
+async fn replay_into(sink: &mut dyn Sink, dead_letters: &DeadLetters, title: &str, out: &mut dyn Write) -> bool {
+    let Some(store) = dead_letters.store() else {
+        let _ = writeln!(out, "{title}: keeps no dead letters (deadLetters=retry)");
+        return true;
+    };
+    let mut replay = Replay {
+        sink,
+        store,
+        outcome: Outcome::default(),
+    };
+    // The file comes first: it takes what the topic refuses, which must not be replayed twice.
+    let ended = replay.drain_file().await;
+    let mut is_done = replay.report(&format!("{title}, {}", store.file.path().display()), ended, out);
+    if let Some(topic) = &store.topic {
+        let ended = replay.drain_topic(topic).await;
+        is_done &= replay.report(&format!("{title}, topic {}", topic.name), ended, out);
     }
+    is_done
 }
 
 impl Replay<'_> {

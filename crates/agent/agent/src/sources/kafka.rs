@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::retry::put_until_taken;
 use crate::avro_event;
+use crate::dead_letters::DeadLetters;
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::kafka::record::{self, ORIGIN};
@@ -21,8 +22,9 @@ use crate::limits::{GROUP_LEFT_WITHIN, GROUP_POLLED_EVERY};
 use crate::loss::Loss;
 use crate::pattern::Pattern;
 use crate::settings::Settings;
-use crate::source::{Collector, Source};
+use crate::source::{Collector, LetterDecoder, Source};
 
+mod letters;
 mod schemas;
 
 use schemas::Schemas;
@@ -47,6 +49,7 @@ struct Batch {
     has_deleted: bool,
 }
 
+#[derive(Clone)]
 struct Form {
     in_flumes_format: bool,
     topic_header: Option<String>,
@@ -132,6 +135,10 @@ impl Source for Kafka {
             Subscription::Matching(..) => Vec::new(),
         };
         Some(Box::pin(kafka::check_reading(&self.config, topics)))
+    }
+
+    fn into_decoder(self: Box<Self>) -> Option<(Box<dyn LetterDecoder>, Arc<DeadLetters>)> {
+        Some(self.schemas?.into_decoder(self.form))
     }
 
     fn run(mut self: Box<Self>, collector: Collector, stop: CancellationToken) -> BoxFuture<'static, Result<(), Failure>> {

@@ -6,22 +6,24 @@
 //! A key that is a string loses its quotes.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use dohle_client::{ConsumerRecord, Properties};
 use dohle_registry_client::{DecodeError, Decoded, Decoder, Part, RegistryClient, RegistrySettings};
 use dohle_schema::{JsonStyle, framing};
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
-use super::Form;
+use super::{Form, letters};
 use crate::dead_letters::{DeadLetters, Letter};
-use crate::event::Event;
+use crate::event::{Event, Taken};
 use crate::failure::Failure;
 use crate::kafka::partition_of;
 use crate::kafka::record::{self, HEADERS, KEY, KEY_BASE64};
 use crate::limits::{BACKOFF, DECODED_BYTES_MAX};
 use crate::outage::Outage;
 use crate::settings::Settings;
-use crate::source::Collector;
+use crate::source::{Collector, LetterDecoder};
 use crate::sources::retry::{Stopped, put_until_taken};
 
 const URL: &str = "schema.registry.url";
@@ -35,7 +37,12 @@ pub(super) struct Schemas {
     decodes_keys: bool,
     /// Ids or GUIDs of schemas that are not waited for, or `any`.
     abandoned: BTreeSet<String>,
-    dead_letters: DeadLetters,
+    dead_letters: Arc<DeadLetters>,
+}
+
+struct Replayed {
+    schemas: Schemas,
+    form: Form,
 }
 
 enum Undecoded {
@@ -68,11 +75,18 @@ impl Schemas {
         Some(Schemas {
             source: settings.name().to_owned(),
             abandoned: settings.names(ABANDONED).into_iter().collect(),
-            dead_letters: DeadLetters::read(settings),
+            dead_letters: Arc::new(DeadLetters::read(settings)),
             registry: registry.map_err(|reason| settings.refuse(URL, reason)).ok()?,
             style,
             decodes_keys,
         })
+    }
+
+    pub(super) fn into_decoder(mut self, form: Form) -> (Box<dyn LetterDecoder>, Arc<DeadLetters>) {
+        // A replay waits for no schema: the letter stays.
+        self.abandoned.insert("any".to_owned());
+        let dead_letters = Arc::clone(&self.dead_letters);
+        (Box::new(Replayed { schemas: self, form }), dead_letters)
     }
 
     /// Returns when the channels have the events of all records, except for the dead letters.
@@ -94,9 +108,9 @@ impl Schemas {
                 }
                 Err(reason) => letters.push(Letter {
                     component: self.source.clone(),
-                    event: form.event(record),
+                    event: letters::letter(form, record),
                     id: None,
-                    reason: format!("record {} of {} cannot be decoded: {reason}", record.offset, partition_of(record)),
+                    reason: undecodable(record, &reason),
                 }),
             }
             if bytes >= DECODED_BYTES_MAX {
@@ -206,4 +220,33 @@ impl Schemas {
         }
         Err(Undecoded::Invalid(reason))
     }
+}
+
+impl LetterDecoder for Replayed {
+    fn decode<'a>(&'a self, letters: &'a [Taken]) -> BoxFuture<'a, Result<Vec<Result<Event, String>>, Failure>> {
+        Box::pin(async move {
+            let mut decoder = Decoder::new(self.schemas.registry.clone(), self.schemas.style);
+            let (mut form, mut events) = (self.form.clone(), Vec::new());
+            for letter in letters {
+                let (cluster_id, record) = match letters::record_of(&letter.event) {
+                    Ok(restored) => restored,
+                    Err(reason) => {
+                        events.push(Err(reason));
+                        continue;
+                    }
+                };
+                cluster_id.clone_into(&mut form.cluster_id);
+                events.push(match self.schemas.event(&mut decoder, &record, &form).await {
+                    Ok(event) => Ok(event),
+                    Err(Undecoded::Invalid(reason)) => Err(undecodable(&record, &reason)),
+                    Err(Undecoded::Postponed(failure)) => return Err(failure),
+                });
+            }
+            Ok(events)
+        })
+    }
+}
+
+fn undecodable(record: &ConsumerRecord, reason: &str) -> String {
+    format!("record {} of {} cannot be decoded: {reason}", record.offset, partition_of(record))
 }
