@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dohle_text::nearest::nearest;
 use dohle_text::properties::{self, Property};
 
+use crate::effect::is_tuning;
 use crate::outside::Outside;
 use crate::problem::{Problem, Severity};
 use crate::short_form;
@@ -134,8 +135,12 @@ impl AgentText {
         let (kind, rest) = rest.split_once('.').map_or((rest, None), |(kind, rest)| (kind, Some(rest)));
         let Some(kind) = Kind::of_key(kind.trim()) else {
             let known = Kind::ALL.map(Kind::key);
-            let meant = nearest(kind, known).map_or_else(|| known.join(", "), |near| format!("did you mean {near}?"));
-            return self.warn(property, &format!("unknown part of an agent: {meant}"));
+            let near = nearest(kind, known);
+            // Without a component and a key, it may be a variable.
+            let is_typo = near.is_some() && rest.is_some_and(|rest| rest.contains('.') && !is_tuning(rest));
+            let meant = near.map_or_else(|| known.join(", "), |near| format!("did you mean {near}?"));
+            let severity = if is_typo { Severity::Error } else { Severity::Warning };
+            return self.note(property, severity, format!("unknown part of an agent: {meant}"));
         };
         if rest.is_some() && is_quoted(&entry.value) {
             self.warn(property, "the quotes are part of the value");

@@ -3,6 +3,7 @@
 //! Pure: files and the environment come as arguments. What types and keys mean, the agent knows ([`AgentText`] is where to start).
 
 mod agent_text;
+pub mod effect;
 pub mod limits;
 mod outside;
 mod problem;

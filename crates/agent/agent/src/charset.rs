@@ -10,20 +10,10 @@ use crate::event::Event;
 use crate::marks::ENCODING_ERROR;
 use crate::settings::Settings;
 
+pub(crate) mod java_default;
 mod java_names;
 
 const INPUT_CHARSET: &str = "inputCharset";
-
-/// In Flume, `file.encoding` changes how some sinks read bodies, and no source converts from it.
-fn check_java_default(settings: &mut Settings, key: &str) {
-    let default = settings.outside().java_property("file.encoding").map(str::to_owned);
-    if let Some(name) = default.filter(|name| encoding_named(name) != Some(UTF_8) && settings.optional(key).is_none()) {
-        settings.warn(
-            key,
-            format!("-Dfile.encoding={name} has no effect; to convert this source's text, set {key}={name}"),
-        );
-    }
-}
 
 /// The encoding with this name in Java, or this label on the web.
 pub(crate) fn encoding_named(name: &str) -> Option<&'static Encoding> {
@@ -117,12 +107,14 @@ impl Charset {
     /// Of a source. Each of Flume's has a key of its own for this, and all also take `inputCharset`.
     pub(crate) fn of_source(settings: &mut Settings, key: &str) -> Charset {
         let key = if settings.optional(INPUT_CHARSET).is_some() {
+            if key != INPUT_CHARSET && settings.optional(key).is_some() {
+                settings.warn(key, format!("{INPUT_CHARSET} overrides it"));
+            }
             INPUT_CHARSET
         } else {
             key
         };
-        check_java_default(settings, key);
-        Charset::read(settings, key)
+        java_default::of_source(settings, key, Charset::named).unwrap_or_else(|| Charset::read(settings, key))
     }
 
     pub(crate) fn named(name: &str) -> Option<Charset> {
@@ -171,9 +163,9 @@ impl FileCharset {
     pub(crate) const UTF_8: FileCharset = FileCharset::Narrow(Charset::UTF_8);
 
     pub(crate) fn read(settings: &mut Settings) -> FileCharset {
-        check_java_default(settings, INPUT_CHARSET);
+        let default = java_default::of_source(settings, INPUT_CHARSET, FileCharset::named);
         let allowed = "an encoding such as UTF-8, UTF-16, ISO-8859-1, GBK or windows-1251";
-        settings.parsed(INPUT_CHARSET, FileCharset::UTF_8, allowed, FileCharset::named)
+        settings.parsed(INPUT_CHARSET, default.unwrap_or(FileCharset::UTF_8), allowed, FileCharset::named)
     }
 
     /// The encoding of a file that starts with these bytes, and the length of its byte order mark. A mark outweighs the configuration.

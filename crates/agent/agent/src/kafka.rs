@@ -12,6 +12,7 @@ mod access;
 mod claim;
 mod creation;
 mod first_start;
+mod java_client;
 mod lag;
 mod owners;
 mod probe;
@@ -31,9 +32,6 @@ pub(crate) use topic_check::{TopicCheck, until_unusable};
 pub(crate) use topic_file::TopicFile;
 pub(crate) use watch::{Watch, Watched, with_epoch};
 pub(crate) use writer::{TopicWriter, Written};
-
-/// What Flume's users write for a Java client, and what means nothing to this one.
-const OF_JAVA: [&str; 3] = ["interceptor.classes", "partitioner.class", "metric.reporters"];
 
 /// The settings of a producer; `defaults` hold where the file says nothing. It acknowledges with all replicas, and is idempotent, unless told otherwise.
 pub(crate) fn producer(settings: &mut Settings, defaults: &[(&str, &str)]) -> Option<ProducerConfig> {
@@ -114,11 +112,7 @@ fn client<T>(
     read: impl FnOnce(&Properties) -> Result<T, ConfigError>,
 ) -> Option<T> {
     let mut properties = settings.group(prefix);
-    for key in OF_JAVA {
-        if properties.remove(key).is_some() {
-            settings.warn(&format!("{prefix}{key}"), "it is a setting of the Java client, and has no effect");
-        }
-    }
+    java_client::adapt(settings, prefix, &mut properties);
     if properties.remove("transactional.id").is_some() {
         let reason = "it has no effect: the agent writes without transactions, and delivers each event at least once";
         settings.warn(&format!("{prefix}transactional.id"), reason);

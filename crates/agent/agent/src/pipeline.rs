@@ -15,6 +15,7 @@ use crate::kafka::Claim;
 use crate::known;
 use crate::settings::Settings;
 use crate::sinks::SINKS;
+use crate::sources::SOURCES;
 
 /// The keys of all sinks that choose where events end up. Claims store a digest of them, so the meaning of a key must not change.
 const DESTINATION_KEYS: [&str; 17] = [
@@ -40,6 +41,9 @@ const DESTINATION_KEYS: [&str; 17] = [
 /// The sinks whose events may become records of a topic again.
 const FORWARDING_SINKS: [&str; 2] = ["org.apache.flume.sink.kafka.KafkaSink", "avro"];
 
+/// The sources whose bodies others have collected.
+const RELAYING_SOURCES: [&str; 2] = ["org.apache.flume.source.kafka.KafkaSource", "avro"];
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Pipeline {
     pub(crate) installation: Installation,
@@ -49,6 +53,11 @@ pub(crate) struct Pipeline {
     pub(crate) has_sinks: bool,
     /// Whether events may reach a Kafka sink, here or in another agent.
     pub(crate) is_forwarded: bool,
+    /// Whether a sink stores bodies as text, and whether one passes their bytes on.
+    pub(crate) indexes_text: bool,
+    pub(crate) passes_bytes: bool,
+    /// Whether events come from a topic or another agent.
+    pub(crate) relays: bool,
     /// Set by a `log` channel, and passed on to its sources and sinks.
     pub(crate) letter_topics: Option<Arc<LetterTopics>>,
     /// Added by the component: the default names that it uses in a cluster.
@@ -88,17 +97,23 @@ impl Components {
         {
             let feeds = |source: &Settings| names(source.value("channels")).any(|name| name == channel.name());
             pipeline.has_sources |= self.sources.iter().any(feeds);
+            let relays =
+                |source: &Settings| known::usual_name(SOURCES, source.value("type")).is_some_and(|kind| RELAYING_SOURCES.contains(&kind));
+            pipeline.relays |= !self.sources.iter().any(feeds) || self.sources.iter().any(|source| feeds(source) && relays(source));
             let sinks = Vec::from_iter(self.sinks.iter().filter(|sink| sink.value("channel") == channel.name()));
             if sinks.is_empty() {
                 // Others read its topic.
                 destinations.insert(format!("channel {}{}", channel.value("kafka.topic"), channel.value("topic")));
                 pipeline.is_forwarded = true;
+                pipeline.passes_bytes = true;
             }
             for sink in sinks {
                 let kind = known::usual_name(SINKS, sink.value("type")).unwrap_or_default();
                 destinations.insert(format!("{kind} {}", describe_destination(sink)));
                 pipeline.is_forwarded |= FORWARDING_SINKS.contains(&kind);
                 pipeline.has_sinks = true;
+                pipeline.indexes_text |= kind == "opensearch";
+                pipeline.passes_bytes |= !matches!(kind, "opensearch" | "logger" | "null");
             }
         }
         let mut digest = Digest::default();

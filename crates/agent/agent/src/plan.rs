@@ -113,7 +113,7 @@ impl Plan {
             }
         }
         for channel in reading.components.channels.clone() {
-            reading.read_channel(channel);
+            reading.read_channel(channel.with_outside(outside));
         }
         for source in reading.components.sources.clone() {
             reading.read_source(source.with_outside(outside));

@@ -1,7 +1,7 @@
 //! The keys of one component, as typed values.
 //!
 //! A value that is not allowed is noted, and its default is returned, so that all that is wrong is found at once. What nobody has asked for is
-//! unknown, and is told with the name that was probably meant.
+//! unknown, and is told with the name that was probably meant. That is an error unless it is safe to ignore the key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write};
@@ -10,6 +10,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_agent_config::effect::{is_critical, is_tuning};
 use dohle_agent_config::{Component, Entry, Outside, Problem, Severity, names};
 use dohle_client::Properties;
 use dohle_text::nearest::nearest;
@@ -290,12 +291,47 @@ impl Settings {
         let unknown: Vec<String> = self.entries.keys().filter(|key| !is_known(key)).cloned().collect();
         let known = self.asked.clone();
         for key in unknown {
-            let meant = nearest(&key, known.iter().map(String::as_str));
-            let meant = meant.map_or_else(String::new, |near| format!("; did you mean {near}?"));
-            self.warn(&key, format!("unknown key{meant}"));
+            // A part is turned off by taking it from its list.
+            if let Some((list, name)) = self.unlisted_part(&key, &known) {
+                self.warn(&key, format!("it is not used, because {list} does not list {name}"));
+                continue;
+            }
+            let is_misplaced = |other: &&str| key.ends_with(&format!(".{other}")) || other.ends_with(&format!(".{key}"));
+            let candidates = || known.iter().map(String::as_str);
+            let meant = nearest(&key, candidates()).or_else(|| candidates().find(is_misplaced));
+            let has_effect = match meant {
+                Some(meant) => !self.entries.contains_key(meant) && !is_tuning(meant) && !is_default(meant, self.value(&key)),
+                None => is_critical(&key),
+            };
+            match meant {
+                Some(meant) if has_effect => self.refuse(&key, format!("unknown key; did you mean {meant}? Correct or remove it")),
+                Some(meant) => self.warn(&key, format!("unknown key; did you mean {meant}?")),
+                None if has_effect => self.refuse(&key, "unknown key, which is not safe to ignore; correct or remove it"),
+                None => self.warn(&key, "unknown key"),
+            }
         }
         self.problems
     }
+
+    /// The list and the name, if the key is of an interceptor, serializer, file group or port that the component does not list.
+    fn unlisted_part(&self, key: &str, known: &BTreeSet<String>) -> Option<(String, String)> {
+        let starts = key.match_indices('.').map(|(dot, _)| key.split_at(dot));
+        let mut parts = starts.filter_map(|(before, rest)| {
+            let list = match before {
+                "headers" => "filegroups",
+                "charset.port" => "ports",
+                _ if ["interceptors", "serializers", "filegroups"].contains(&before.rsplit('.').next()?) => before,
+                _ => return None,
+            };
+            Some((list.to_owned(), rest[1..].split('.').next()?.to_owned()))
+        });
+        parts.find(|(list, name)| known.contains(list) && !names(self.value(list)).any(|listed| listed == name))
+    }
+}
+
+/// Many published files have `hdfs.serializer=Text`, which Flume ignores too.
+fn is_default(key: &str, value: &str) -> bool {
+    key.ends_with("serializer") && value.eq_ignore_ascii_case("text")
 }
 
 /// Values that are not for logs.
@@ -365,5 +401,34 @@ mod tests {
             texts(settings),
             ["line 2: a1.sources.r1.batchsize=5: unknown key; did you mean batchSize?"]
         );
+    }
+
+    #[test]
+    fn an_unknown_key_is_an_error_unless_it_is_safe_to_ignore() {
+        for (key, is_error) in [
+            ("intercepters", true),
+            ("fileType", true),
+            ("interceptors.i1.replacestring", true),
+            ("kafka.security.protocol", true),
+            ("sslEnabled", true),
+            ("transactionCapactiy", false),
+            ("channel", false),
+            ("hdfs.serializer", false),
+            ("interceptors.i2.replaceString", false),
+            ("interceptors.password.type", false),
+            ("owner", false),
+        ] {
+            let list = if key.starts_with("interceptors.") {
+                "interceptors"
+            } else {
+                "serializers"
+            };
+            let mut settings = settings(&[(key, "Text"), ("channels", "c1"), (list, "i1")]);
+            let known = "channels interceptors serializers interceptors.i1.replaceString hdfs.fileType serializer transactionCapacity";
+            for known in known.split(' ') {
+                settings.optional(known);
+            }
+            assert_eq!(Vec::from_iter(settings.finish().iter().map(Problem::is_error)), [is_error], "{key}");
+        }
     }
 }

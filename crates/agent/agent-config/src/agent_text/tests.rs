@@ -120,3 +120,16 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_misspelt_part_is_an_error_if_its_key_has_an_effect() {
+    for (key, is_error) in [
+        ("source.r1.interceptors", true),
+        ("source.r1.batchSize", false),
+        ("source", false),
+        ("mine.r1.x", false),
+    ] {
+        let agent = read(&format!("a1.sources = r1\na1.{key} = 1"), None).unwrap();
+        assert_eq!(agent.problems[0].is_error(), is_error, "{key}");
+    }
+}

@@ -23,6 +23,7 @@ use dohle_text::date_format::format_ms;
 use futures_util::future::BoxFuture;
 
 use super::arrived::Arrived;
+use crate::charset::java_default;
 use crate::counters::SinkCounters;
 use crate::event::{EventId, Taken};
 use crate::failure::Failure;
@@ -109,11 +110,15 @@ struct Attempt<'a> {
 
 pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
     let cluster = Cluster::read(settings);
-    if settings.optional("ttl").is_some() {
-        settings.warn(
-            "ttl",
-            "clusters no longer support a TTL for documents; use an index lifecycle policy",
-        );
+    java_default::check_sink(settings);
+    // In Flume, only a positive time makes documents expire.
+    if settings
+        .optional("ttl")
+        .is_some_and(|ttl| ttl.trim_start_matches('0').starts_with(|first: char| first.is_ascii_digit()))
+    {
+        let reason =
+            "clusters no longer have a TTL, so the documents would never expire; set up an index lifecycle policy, and remove this key";
+        settings.refuse("ttl", reason);
     }
     // Of the old protocol, and of types, which indices no longer have.
     for key in ["client", "clusterName", "indexType"] {

@@ -69,7 +69,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Source>> {
     } else {
         Handler::Json
     };
-    for part in ["QueuedThreadPool.", "HttpConfiguration.", "SslContextFactory.", "ServerConnector."] {
+    for part in ["QueuedThreadPool.", "HttpConfiguration.", "ServerConnector."] {
         settings.group(part);
     }
     let address = Address::read(settings, "bind");

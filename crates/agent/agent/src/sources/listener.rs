@@ -26,6 +26,11 @@ pub(super) struct Address {
 impl Address {
     /// The host is under a key of its own; all addresses of this machine if it is not given.
     pub(super) fn read(settings: &mut Settings, host: &str) -> Address {
+        // Flume's sources differ in the name of this key.
+        let other = if host == "bind" { "host" } else { "bind" };
+        if settings.value(host).is_empty() && !matches!(settings.value(other), "" | "0.0.0.0") {
+            settings.refuse(other, format!("the source would listen on all addresses; its key is {host}"));
+        }
         Address {
             host: settings.text_or(host, "0.0.0.0"),
             port: settings.port("port"),
@@ -133,5 +138,23 @@ impl Counted {
 impl Drop for Counted {
     fn drop(&mut self) {
         self.0.counters().open_connections.subtract(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_under_the_key_of_another_source_is_refused() {
+        for (key, value, is_refused) in [
+            ("bind", "127.0.0.1", true),
+            ("bind", "0.0.0.0", false),
+            ("host", "127.0.0.1", false),
+        ] {
+            let mut settings = Settings::of_pairs("a1.sources.r1", &[("port", "1"), (key, value)]);
+            Address::read(&mut settings, "host");
+            assert_eq!(settings.has_errors(), is_refused, "{key}={value}");
+        }
     }
 }
