@@ -279,3 +279,13 @@ def test_the_backlog_of_a_default_file_channel_is_adopted(make_agent: MakeAgent,
     command(new, "adopt")
     new.start()
     poll("the backlog arrives", lambda: written(tmp_path / "out") == ["0", "1", "2"], WAIT_S, explain=new.log)
+
+
+@pytest.mark.parametrize(("own_time", "marked"), [("false", 3), ("true", 0)])
+def test_a_time_of_delivery_is_marked_and_counted(make_agent: MakeAgent, tmp_path: Path, own_time: str, marked: int) -> None:
+    sink = {"type": "hdfs", "hdfs.path": f"file://{tmp_path}/out", "hdfs.filePrefix": "%Y", "hdfs.useLocalTimeStamp": own_time}
+    sink |= {"hdfs.fileType": "DataStream", "serializer": "HEADER_AND_TEXT"}
+    agent = make_agent(*pipeline({"type": "seq", "totalEvents": 3}, {"type": "memory"}, sink)).start()
+    poll("all arrive", lambda: agent.counted("CHANNEL.c1", "EventTakeSuccessCount") == 3, WAIT_S, explain=agent.log)
+    assert agent.counted("SINK.k1", "AlteredEventCount") == marked and agent.stop() == 0
+    assert sum("timestampError=missing" in line for line in written(tmp_path / "out")) == marked

@@ -16,13 +16,13 @@ use crate::counters::{ChannelCounters, SinkCounters};
 use crate::dead_letters::{DeadLetters, Letter, Line};
 use crate::event::Taken;
 use crate::failure::Failure;
-use crate::limits;
 use crate::order::Order;
 use crate::outage::Outage;
 use crate::plan::SinkPlan;
 use crate::positions::PositionKey;
 use crate::sink::{Delivered, Sink};
 use crate::space::ChannelSpace;
+use crate::{limits, marks};
 
 mod bisection;
 mod deferral;
@@ -118,6 +118,7 @@ impl Delivery {
                 break;
             };
             self.sinks[finisher].advance(&batch);
+            self.sinks[finisher].count_timeless(&batch);
             self.channel.take_successes.add(batch.len());
             if let Err(failure) = self.taker.commit(&batch).await {
                 tracing::warn!("delivered events may be delivered again: {failure}");
@@ -127,6 +128,12 @@ impl Delivery {
         for sink in &mut self.sinks {
             sink.close().await;
         }
+    }
+
+    /// The events as the sinks get them. The channel must get its own back unchanged, because it has counted their size.
+    fn marked<'a>(&self, batch: &'a [Taken]) -> Cow<'a, [Taken]> {
+        let headers = self.sinks.iter().filter_map(|sink| sink.sink.time_header());
+        headers.fold(Cow::Borrowed(batch), marks::mark_timeless)
     }
 
     fn batch_size(&self) -> usize {
@@ -156,7 +163,7 @@ impl Delivery {
     ) -> Option<usize> {
         let mut backoff = limits::BACKOFF;
         let mut progress = Progress {
-            left: Cow::Borrowed(batch),
+            left: self.marked(batch),
             suspicious: Vec::new(),
             working: None,
         };
@@ -196,9 +203,10 @@ impl Delivery {
 
     /// Finds out whether a sink delivers any event. Returns the later events that have joined the batch; none if it does not.
     async fn try_samples(&mut self, index: usize, progress: &mut Progress<'_>, stop: &CancellationToken) -> Vec<Taken> {
-        let sink = &mut self.sinks[index];
         let ahead = isolation::look_ahead(&mut *self.taker).await;
-        let sampled = isolation::deliver_sample(&mut *sink.sink, &progress.left, &ahead);
+        let marked = self.marked(&ahead).into_owned();
+        let sink = &mut self.sinks[index];
+        let sampled = isolation::deliver_sample(&mut *sink.sink, &progress.left, &marked);
         let Some(delivered) = stop.run_until_cancelled(sampled).await.flatten() else {
             // Another sink of the channel may be able to deliver them.
             self.taker.give_back(ahead);
@@ -209,7 +217,7 @@ impl Delivery {
         self.channel.take_attempts.add(ahead.len());
         self.order.succeeded(index);
         progress.working = Some(index);
-        progress.left.to_mut().extend_from_slice(&ahead);
+        progress.left.to_mut().extend(marked);
         progress.left.to_mut().remove(delivered);
         ahead
     }
@@ -322,6 +330,12 @@ impl CountedSink {
             "{failure}; it is blocked at event {}. If only some events fail, deferEvents=true lets the others pass",
             oldest.id
         )));
+    }
+
+    fn count_timeless(&self, batch: &[Taken]) {
+        if let Some(header) = self.sink.time_header() {
+            marks::count_timeless(batch, header, &self.name, &self.counters);
+        }
     }
 
     fn advance(&self, batch: &[Taken]) {

@@ -1,7 +1,10 @@
-//! Headers that say that an event's time or text could not be read. A source counts the events that have them.
+//! Headers that say that an event's time or text could not be read. A source counts the events that have them, and a sink
+//! those for which it had to take the time of delivery.
 
-use crate::counters::SourceCounters;
-use crate::event::Event;
+use std::borrow::Cow;
+
+use crate::counters::{SinkCounters, SourceCounters};
+use crate::event::{Event, Taken};
 
 /// The event's own time is missing or unreadable, so it gets that of its arrival or delivery.
 pub(crate) const TIME_ERROR: &str = "timestampError";
@@ -36,5 +39,37 @@ impl Marked {
                 "source {source}: an event is invalid in the configured charset, and has the header {ENCODING_ERROR} ({count} so far)"
             );
         }
+    }
+}
+
+/// Why the event has no time in this header, as a value of [`TIME_ERROR`].
+pub(crate) fn time_error(event: &Event, header: &str) -> Option<&'static str> {
+    match event.headers.get(header) {
+        None => Some("missing"),
+        Some(text) => text.trim().parse::<i64>().is_err().then_some("unreadable"),
+    }
+}
+
+/// Marks the events that have no time in this header.
+pub(crate) fn mark_timeless<'a>(mut batch: Cow<'a, [Taken]>, header: &str) -> Cow<'a, [Taken]> {
+    for index in 0..batch.len() {
+        if let Some(error) = time_error(&batch[index].event, header) {
+            let headers = &mut batch.to_mut()[index].event.headers;
+            headers.entry(TIME_ERROR.to_owned()).or_insert_with(|| error.to_owned());
+        }
+    }
+    batch
+}
+
+/// To be called once the sink has finished the batch.
+pub(crate) fn count_timeless(batch: &[Taken], header: &str, sink: &str, counters: &SinkCounters) {
+    let timeless = batch.iter().filter(|taken| time_error(&taken.event, header).is_some()).count();
+    if timeless > 0
+        && let Some(count) = counters.altered.add_and_log(timeless)
+    {
+        tracing::warn!(
+            "sink {sink}: an event has no time in the header {header}, and gets that of its delivery ({count} so far). Read its time with \
+             regex_extractor or json, or add a timestamp interceptor"
+        );
     }
 }

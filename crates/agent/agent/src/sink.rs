@@ -36,6 +36,12 @@ pub(crate) trait Sink: Send {
         None
     }
 
+    /// The header whose time the sink puts into names or records. It uses the time of delivery for an event without one, which the
+    /// runner marks and counts.
+    fn time_header(&self) -> Option<&str> {
+        None
+    }
+
     /// Whether the destination ends up the same in whatever order the events arrive.
     fn ignores_order(&self) -> bool {
         false

@@ -91,6 +91,10 @@ impl Template {
         self.0.iter().any(|part| matches!(part, Part::Header(_)))
     }
 
+    pub(crate) fn has_time(&self) -> bool {
+        self.0.iter().any(|part| matches!(part, Part::Time(_)))
+    }
+
     /// The text before the first escape that depends on an event.
     pub(crate) fn fixed_prefix(&self) -> &str {
         match self.0.first() {

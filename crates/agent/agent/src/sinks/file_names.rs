@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::civil::time;
 
+use super::file_form::Form;
 use crate::event::Taken;
 use crate::failure::Failure;
 use crate::limits::FILE_NAME_BYTES_MAX;
@@ -98,6 +99,12 @@ impl FileNames {
     /// Whether headers select the name.
     pub(super) fn is_routed(&self) -> bool {
         self.folder.has_headers() || self.prefix.has_headers()
+    }
+
+    /// See [`Sink::time_header`](crate::sink::Sink::time_header). With `useLocalTimeStamp`, the time of delivery is what is asked for.
+    pub(super) fn time_header(&self, form: &Form) -> Option<&'static str> {
+        let has_time = self.folder.has_time() || self.prefix.has_time() || matches!(form, Form::Sequence(_));
+        (has_time && !self.uses_own_time).then_some("timestamp")
     }
 
     /// A new name in the deepest folder that all events share.

@@ -40,6 +40,7 @@ struct Hdfs {
     files: Arc<Mutex<Files>>,
     batch_size: usize,
     allows_colons: bool,
+    time_header: Option<&'static str>,
     arrived: Arrived,
     /// Ends the task that closes files whose time is over.
     closer: Option<DropGuard>,
@@ -78,8 +79,10 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
     };
     let form = Form::read(settings, "hdfs.", "SequenceFile");
     let rules = Rules::read(settings, &form);
+    let names = settings.within("hdfs.", |settings| FileNames::read(settings, &home, &folder))?;
     Some(Box::new(Hdfs {
-        names: settings.within("hdfs.", |settings| FileNames::read(settings, &home, &folder))?,
+        time_header: names.time_header(&form),
+        names,
         allows_colons: matches!(file_system, FileSystem::Local(_)),
         files: Arc::new(Mutex::new(Files::new(file_system, rules, form))),
         batch_size: settings.number("hdfs.batchSize", 1000, 1..=100_000),
@@ -133,6 +136,10 @@ impl Hdfs {
 }
 
 impl Sink for Hdfs {
+    fn time_header(&self) -> Option<&str> {
+        self.time_header
+    }
+
     fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
         Box::pin(async move {
             let path = self.names.for_probe()?;

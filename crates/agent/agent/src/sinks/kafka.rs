@@ -17,6 +17,7 @@ use crate::event::{Event, Taken};
 use crate::failure::Failure;
 use crate::kafka::record::{self, ORIGIN};
 use crate::kafka::{self, TopicCheck, TopicWriter};
+use crate::marks::{self, TIME_ERROR};
 use crate::settings::Settings;
 use crate::sink::{Delivered, Sink};
 use crate::template::{Template, timestamp_ms};
@@ -100,6 +101,10 @@ fn is_topic(name: &str) -> bool {
 }
 
 impl Sink for Kafka {
+    fn time_header(&self) -> Option<&str> {
+        self.records.time_header()
+    }
+
     fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
         Box::pin(self.writer.probe(self.records.topic.fixed()))
     }
@@ -169,6 +174,10 @@ fn topics_of(records: &[(usize, ProducerRecord)]) -> Vec<Arc<str>> {
 }
 
 impl Records {
+    fn time_header(&self) -> Option<&str> {
+        self.timestamp_header.as_deref().or(self.topic.has_time().then_some("timestamp"))
+    }
+
     /// A Kafka source sets the topic header, too. Following that would send each record back to where it came from, without end.
     fn topic_in_header<'a>(&self, event: &'a Event, cluster_id: &str) -> Option<&'a String> {
         let topic = event.headers.get(self.topic_header.as_ref()?).filter(|topic| !topic.is_empty())?;
@@ -193,6 +202,10 @@ impl Records {
                 headers.retain(|header| header.key != key);
                 headers.push(Header::new(key.to_owned(), value.clone()));
             }
+        }
+        if let Some(error) = self.time_header().and_then(|header| marks::time_error(event, header)) {
+            headers.retain(|header| header.key != TIME_ERROR);
+            headers.push(Header::new(TIME_ERROR, error));
         }
         Ok(headers)
     }
@@ -317,6 +330,7 @@ mod tests {
         );
         assert_eq!((record.key.unwrap(), record.value.unwrap()), (Bytes::from("k"), Bytes::from("b")));
         assert_eq!(record.headers, [Header::new("X-Trace", "t")]);
+        assert_eq!(made(&[]).unwrap().headers, [Header::new(TIME_ERROR, "missing")]);
         assert_eq!(&*made(&[("topic", "other")]).unwrap().topic, "other");
         assert!(made(&[("topic", "no topic")]).unwrap_err().contains("not a valid topic name"));
         assert!(made(&[("topic", "__consumer_offsets")]).unwrap_err().contains("internal topic"));
@@ -342,7 +356,11 @@ mod tests {
     fn a_configured_header_replaces_the_one_of_the_record_unless_they_are_equal() {
         let records = records(&[("header.trace", "T")]);
         let carried = (record::HEADERS, r#"[["T",{"base64":"/w=="}],["other","o"]]"#);
-        let headers = |trace| records.record_headers(&event(&[carried, ("trace", trace)])).unwrap();
+        let headers = |trace| {
+            records
+                .record_headers(&event(&[carried, ("trace", trace), ("timestamp", "7")]))
+                .unwrap()
+        };
         assert_eq!(headers("/w=="), [Header::new("T", &b"\xff"[..]), Header::new("other", "o")]);
         assert_eq!(headers("new"), [Header::new("other", "o"), Header::new("T", "new")]);
     }

@@ -227,7 +227,8 @@ impl Documents {
             let timestamp = self.timestamp_field(&index_name).map(|field| (field, default_ms));
             match document::write(self.form, attempt.layout(index), timestamp, &taken.event, &mut body) {
                 Ok(is_altered) => {
-                    attempt.altered.extend(is_altered.then_some(index));
+                    let is_counted = self.time_header().is_some() && timestamp_ms(&taken.event.headers).is_none();
+                    attempt.altered.extend((is_altered && !is_counted).then_some(index));
                     body.push(b'\n');
                     written.push(index);
                 }
@@ -239,6 +240,12 @@ impl Documents {
         }
         *part = written;
         (body.into(), rest)
+    }
+
+    /// For the name of the index. A time in the document is marked and counted with that, and Logstash's form always has one.
+    fn time_header(&self) -> Option<&'static str> {
+        let is_dated = self.date_pattern.is_some() || self.index.has_time();
+        (is_dated && self.form != Form::Logstash).then_some("timestamp")
     }
 
     fn index_name(&self, headers: &BTreeMap<String, String>, now_ms: i64) -> String {
@@ -291,6 +298,10 @@ impl Documents {
 }
 
 impl Sink for OpenSearch {
+    fn time_header(&self) -> Option<&str> {
+        self.documents.time_header()
+    }
+
     fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
         let index = (!self.documents.is_routed_by_headers).then(|| self.documents.index_name(&BTreeMap::new(), now_ms()));
         Box::pin(self.cluster.probe(index))
@@ -388,7 +399,7 @@ impl OpenSearch {
         {
             tracing::warn!(
                 "a document has a substitute for its text or time ({count} so far): a body that is not UTF-8 is kept in a field *_base64, and \
-                 needs inputCharset on its source; the field timestampError marks a time that could not be read"
+                 needs inputCharset on its source; the field timestampError marks a time that is missing or unreadable"
             );
         }
     }

@@ -124,6 +124,10 @@ impl Upload {
 }
 
 impl Sink for S3 {
+    fn time_header(&self) -> Option<&str> {
+        self.names.time_header(&self.form)
+    }
+
     fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
         Box::pin(async move { self.bucket.probe(&self.names.for_probe()?).await })
     }

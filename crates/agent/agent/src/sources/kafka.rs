@@ -288,7 +288,10 @@ impl Form {
         let mut add = |name: &str, value: String| {
             event.headers.entry(name.to_owned()).or_insert(value);
         };
-        add("timestamp", record.timestamp_ms.to_string());
+        // Records in the oldest formats have none.
+        if record.timestamp_ms != -1 {
+            add("timestamp", record.timestamp_ms.to_string());
+        }
         add("partition", record.partition.to_string());
         add("offset", record.offset.to_string());
         if let Some(name) = &self.topic_header {

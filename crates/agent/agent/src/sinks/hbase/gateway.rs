@@ -68,6 +68,10 @@ fn json_row(rows: &Rows, taken: &Taken) -> Result<Value, String> {
 }
 
 impl Sink for GatewaySink {
+    fn time_header(&self) -> Option<&str> {
+        self.rows.timestamp_header.as_deref()
+    }
+
     fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
         Box::pin(async move {
             // Deleting a cell takes the same permission as writing it.

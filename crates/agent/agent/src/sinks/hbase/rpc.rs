@@ -119,6 +119,10 @@ impl RpcSink {
 }
 
 impl Sink for RpcSink {
+    fn time_header(&self) -> Option<&str> {
+        self.rows.timestamp_header.as_deref()
+    }
+
     fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {
         Box::pin(async move {
             // Deleting a cell takes the same permission as writing it.

@@ -77,12 +77,13 @@ pub(super) fn write(form: Form, layout: Layout, timestamp: Option<(&str, i64)>, 
         let (own, arrival) = (provided.or_else(|| event_time(headers)), Timestamp::from_millisecond(arrival_ms));
         write_timestamp(field, own.or(arrival.ok()).unwrap_or_default(), out);
         let marked = headers.get(TIME_ERROR).map(String::as_str);
-        let unreadable = (own.is_none() && (headers.contains_key("timestamp") || headers.contains_key(TIMESTAMP))).then_some("unreadable");
+        let has_header = headers.contains_key("timestamp") || headers.contains_key(TIMESTAMP);
+        let found = own.is_none().then_some(if has_header { "unreadable" } else { "missing" });
         // The other forms have the mark among their headers.
-        if let Some(error) = marked.or(unreadable).filter(|_| form == Form::Body || marked.is_none()) {
+        if let Some(error) = marked.or(found).filter(|_| form == Form::Body || marked.is_none()) {
             write_field(TIME_ERROR, error, Encoding::Text, out);
         }
-        is_altered |= own.is_none() && marked.or(unreadable).is_some();
+        is_altered |= own.is_none();
     }
     out.push(b'}');
     Ok(is_altered)
@@ -271,10 +272,11 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_stands_in_for_an_unreadable_one_is_marked() {
+    fn a_time_that_stands_in_for_a_missing_or_unreadable_one_is_marked() {
         let document = |form, header| document_with(form, Layout::default(), Some((TIMESTAMP, 0)), &event(b"{}", &[header]));
         for form in [Form::Logstash, Form::Dynamic, Form::Body] {
             assert_eq!(document(form, ("timestamp", "yesterday"))[TIME_ERROR], "unreadable");
+            assert_eq!(document(form, ("other", "7"))[TIME_ERROR], "missing");
             assert_eq!(document(form, ("timestamp", "7"))[TIME_ERROR], Value::Null);
             assert!(
                 document(form, (TIME_ERROR, "missing"))

@@ -98,10 +98,11 @@ fn respond_with(request: &str, reject: fn(&str, &Value) -> Option<Rejection>) ->
     )
 }
 
-/// Without its `@timestamp`, which it must have.
+/// Without its `@timestamp`, which it must have, and the mark that the event had no time.
 fn last_document(asked: &Asked) -> Value {
     let mut document: Value = serde_json::from_str(asked.lock().last().unwrap().1.lines().last().unwrap()).unwrap();
     document.as_object_mut().unwrap().remove(TIMESTAMP).unwrap();
+    assert_eq!(document.as_object_mut().unwrap().remove("timestampError").unwrap(), "missing");
     document
 }
 
@@ -439,4 +440,13 @@ fn a_finished_batch_gets_a_new_time_and_an_unfinished_one_keeps_its_own() {
         arrivals.finish();
     }
     assert_eq!(arrivals.time_ms(&events[0].id, 13), 10);
+}
+
+#[test]
+fn a_ttl_is_refused_unless_it_means_for_ever() {
+    for (ttl, is_refused) in [("5d", true), ("30", true), ("0", false), ("-1", false)] {
+        let mut settings = Settings::of_pairs("a1.sinks.k1", &[("hostNames", "localhost:9200"), ("ttl", ttl)]);
+        make(&mut settings);
+        assert_eq!(settings.has_errors(), is_refused, "{ttl}");
+    }
 }
