@@ -103,10 +103,6 @@ impl Sink for Http {
         Box::pin(async move {
             let mut delivered = Delivered::all();
             for (index, taken) in batch.iter().enumerate() {
-                // Flume passes over empty events, too.
-                if taken.event.body.is_empty() {
-                    continue;
-                }
                 let rest = || delivered.undelivered().chain(index..batch.len());
                 let sent = self
                     .client
@@ -114,7 +110,9 @@ impl Sink for Http {
                     .await;
                 // A server may also crash or hang on an event.
                 let response = sent.map_err(|failure| failure.suspecting(rest()))?;
-                let is_refused = REFUSALS.contains(&response.status.as_u16());
+                // Flume passes over empty events, so its receivers may fail on one. A blank line must not block the sink.
+                let fails_on_empty = taken.event.body.is_empty() && response.status == StatusCode::INTERNAL_SERVER_ERROR;
+                let is_refused = REFUSALS.contains(&response.status.as_u16()) || fails_on_empty;
                 match configured(&self.sends_again, response.status) {
                     Some(false) if self.is_delivery(response.status) => {}
                     None if response.status.is_success() => {}
@@ -184,8 +182,16 @@ mod tests {
             [(2, "422 Unprocessable Entity what?".to_owned()), (3, "404 Not Found".to_owned())]
         );
         let bodies: Vec<String> = asked.lock().iter().map(|(_, body)| body.clone()).collect();
-        assert_eq!(bodies, ["one", "two", "two", "bad", "odd", "known"]);
+        assert_eq!(bodies, ["one", "two", "two", "", "bad", "odd", "known"]);
         assert_eq!(asked.lock()[0].0, "POST /events/?x=1,2/");
+    }
+
+    #[tokio::test]
+    async fn an_empty_event_is_sent_and_does_not_block_a_server_that_fails_on_it() {
+        let (address, _, headers) = serve_with_headers(|_, _| (500, String::new())).await;
+        let mut sink = make(&mut Settings::of_pairs("a1.sinks.k1", &[("endpoint", &address)])).unwrap();
+        assert_eq!(sink.deliver(&batch(&[""])).await.unwrap().refused.len(), 1);
+        assert_eq!(headers.lock()["content-length"], "0");
     }
 
     #[tokio::test]

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use dohle_client::http::{self, HttpError, ProxyRules};
 use dohle_service::host_port;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
+use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderValue, LOCATION};
 use hyper::{Method, Request, StatusCode, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -408,11 +408,14 @@ impl HttpClient {
     ) -> Result<HttpResponse, Failure> {
         let pool = self.pool()?;
         let host = host_port::split(&server.address).map_or("", |(host, _)| host);
+        // hyper leaves the length of an empty body out, and some servers require it.
+        let lacks_length = body.is_empty() && method == Method::POST;
         let request = Request::builder().method(method).uri(server.url(path)).body(Full::new(body));
         let mut request = request.map_err(|error| Failure::new(format!("{path:?} is not a valid path: {error}")))?;
         let headers = request.headers_mut();
         headers.extend(server.authorization.clone().map(|authorization| (AUTHORIZATION, authorization)));
         headers.extend(self.headers.clone());
+        headers.extend(lacks_length.then(|| (CONTENT_LENGTH, HeaderValue::from(0))));
         headers.insert(CONTENT_TYPE, HeaderValue::from_bytes(content_type.as_bytes())?);
         if let Some(spnego) = &mut self.spnego {
             headers.extend(spnego.header(host).await?.map(|ticket| (AUTHORIZATION, ticket)));
