@@ -4,11 +4,12 @@ import getpass
 import itertools
 import threading
 import time
+from collections.abc import Callable
 
 import pytest
 import requests
 
-from harness.agent import append_lines, is_read, pipeline, tailing
+from harness.agent import Agent, append_lines, is_read, pipeline, tailing
 from harness.destinations import Hdfs
 from harness.ports import free_port
 
@@ -80,6 +81,19 @@ def test_a_file_that_somebody_removes_holds_up_nothing(hdfs, make_agent, soon):
     assert posted.agent.stop() == 0
     assert [hdfs.content(name) for name in hdfs.files("/removed")] == ["second\n"]
     assert "cannot rename" not in posted.agent.log()
+
+
+def test_the_next_start_finishes_the_file_of_a_killed_agent(
+    hdfs: Hdfs, make_agent: Callable[..., Agent], soon: Callable[..., None]
+) -> None:
+    posted = Posted(hdfs, make_agent, soon, "/killed", GZIP)
+    posted.post("first")
+    posted.post("second")
+    posted.agent.kill()
+    [name] = hdfs.files("/killed")
+    posted.agent.start()
+    soon(lambda: list(hdfs.files("/killed")) == [name.removesuffix(".tmp")], WAIT_S, posted.agent)
+    assert name.endswith(".tmp") and hdfs.text("/killed/*.gz") == ["first", "second"]
 
 
 @pytest.mark.parametrize(("trouble", "node"), [("pause", "datanode"), ("kill", "datanode"), ("kill", "namenode")])

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::channel::{Channel, Taker};
 use crate::counters::{ChannelCounters, SinkCounters};
-use crate::dead_letters::{DeadLetters, Letter, Line};
+use crate::dead_letters::{DeadLetters, Letter, Line, home};
 use crate::event::Taken;
 use crate::failure::Failure;
 use crate::order::Order;
@@ -73,6 +73,8 @@ impl Delivery {
     /// Delivers one batch after the other until `stop`. One that is not delivered then is given back.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let batch_size = self.batch_size();
+        let state = home().join(".flume");
+        self.sinks.iter_mut().for_each(|sink| sink.sink.start(&state));
         let mut backoff = limits::BACKOFF;
         let mut retries: Vec<Retries> = self.sinks.iter().map(|sink| Retries::new(&sink.name)).collect();
         if self.keeps_order()

@@ -1,5 +1,6 @@
 //! The sink interface.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -52,6 +53,9 @@ pub(crate) trait Sink: Send {
 
     /// For what only the sink can count.
     fn count_in(&mut self, _counters: Arc<SinkCounters>) {}
+
+    /// Called before the first batch, but not for a probe. `state` is the agent's folder, `~/.flume`.
+    fn start(&mut self, _state: &Path) {}
 
     /// No batch comes any more.
     fn close(&mut self) -> BoxFuture<'_, ()> {

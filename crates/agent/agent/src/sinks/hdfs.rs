@@ -5,11 +5,13 @@
 mod caller;
 mod file;
 mod file_system;
+mod journal;
 mod local;
 mod location;
 mod name_nodes;
 mod web;
 
+use std::path::Path;
 use std::sync::Arc;
 
 use dohle_service::clock::now_ms;
@@ -29,6 +31,7 @@ use crate::settings::Settings;
 use crate::sink::{Delivered, Sink};
 use file::{Files, Rules};
 use file_system::FileSystem;
+use journal::Journal;
 use local::LocalDisk;
 use location::Location;
 use web::{Cause, FileError, WebHdfs};
@@ -36,6 +39,8 @@ use web::{Cause, FileError, WebHdfs};
 const NO_COLONS: &str = "HDFS paths must not contain colons";
 
 struct Hdfs {
+    /// `AGENT.SINK`, with the agent's local name.
+    name: String,
     names: FileNames,
     files: Arc<Mutex<Files>>,
     batch_size: usize,
@@ -81,6 +86,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Sink>> {
     let rules = Rules::read(settings, &form);
     let names = settings.within("hdfs.", |settings| FileNames::read(settings, &home, &folder))?;
     Some(Box::new(Hdfs {
+        name: format!("{}.{}", settings.local_name(), settings.name()),
         time_header: names.time_header(&form),
         names,
         allows_colons: matches!(file_system, FileSystem::Local(_)),
@@ -138,6 +144,17 @@ impl Hdfs {
 impl Sink for Hdfs {
     fn time_header(&self) -> Option<&str> {
         self.time_header
+    }
+
+    fn start(&mut self, state: &Path) {
+        let root = state.join("open-files");
+        match Journal::open(&root, &self.name) {
+            Ok((journal, left)) => {
+                self.files.try_lock().expect("no batch has come yet").resume(journal, left);
+                self.closer = Some(close_in_time(self.files.clone()));
+            }
+            Err(error) => journal::warn(&root, &error),
+        }
     }
 
     fn probe(&mut self) -> BoxFuture<'_, Result<String, Failure>> {

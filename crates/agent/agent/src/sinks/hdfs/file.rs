@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use dohle_service::clock::now_ms;
 
 use super::file_system::FileSystem;
+use super::journal::{Entry, Journal};
 use super::web::{Cause, FileError};
 use crate::event::Taken;
 use crate::id_tag;
@@ -65,9 +66,12 @@ pub(super) struct Files {
     closed: VecDeque<Written>,
     /// Stands in the name of the last file.
     last_number: i64,
+    journal: Option<Journal>,
 }
 
 struct Written {
+    /// Names its entry in the journal.
+    number: String,
     /// While it is written, and then.
     in_use: String,
     name: String,
@@ -81,6 +85,8 @@ struct Written {
     /// events, since a data node that wakes up may still carry that write out.
     is_uncertain: bool,
     is_logged: bool,
+    /// For a file of an earlier run: its length if the last append has arrived whole.
+    expected_length: Option<u64>,
 }
 
 impl Files {
@@ -92,7 +98,14 @@ impl Files {
             open: BTreeMap::new(),
             closed: VecDeque::new(),
             last_number: 0,
+            journal: None,
         }
+    }
+
+    /// Keeps the journal from now on. The files that earlier runs have left are finished with the next ones that are due.
+    pub(super) fn resume(&mut self, journal: Journal, left: Vec<Entry>) {
+        self.journal = Some(journal);
+        self.closed.extend(left.into_iter().map(Written::left_behind));
     }
 
     /// Creates an empty file, which also takes a data node, and deletes it.
@@ -118,6 +131,9 @@ impl Files {
         let content = self.form.write(&events[..count], file.events == 0)?;
         let length = content.len() as u64;
         file.is_uncertain = true;
+        if let Some(journal) = &mut self.journal {
+            journal.write(&file.entry(length)).await;
+        }
         if file.events == 0 {
             self.file_system.create(&file.in_use).await?;
         }
@@ -154,7 +170,14 @@ impl Files {
     /// No file of this name can be made, so there is nothing to clear away.
     pub(super) fn forget(&mut self, name: &str) {
         if self.open.get(name).is_some_and(|file| file.events == 0) {
-            self.open.remove(name);
+            let file = self.open.remove(name);
+            self.drop_entry(file);
+        }
+    }
+
+    fn drop_entry(&self, file: Option<Written>) {
+        if let Some((journal, file)) = self.journal.as_ref().zip(file) {
+            journal.remove(&file.number);
         }
     }
 
@@ -169,13 +192,17 @@ impl Files {
     pub(super) async fn close_all(&mut self) {
         self.closed.extend(std::mem::take(&mut self.open).into_values());
         self.finish_closed().await;
+        // What is unfinished is for the next run.
+        self.journal = None;
     }
 
     fn close(&mut self, name: &str) {
         // In an outage each attempt leaves one without events.
         let has_capacity = self.closed.len() < EMPTY_FILES_REMEMBERED_MAX;
-        self.closed
-            .extend(self.open.remove(name).filter(|file| file.events > 0 || has_capacity));
+        match self.open.remove(name) {
+            Some(file) if file.events > 0 || has_capacity => self.closed.push_back(file),
+            file => self.drop_entry(file),
+        }
     }
 
     /// What does not succeed is tried again the next time.
@@ -187,7 +214,8 @@ impl Files {
             // In a forbidden directory, the file was never created.
             let error = error.filter(|error| file.events > 0 || error.cause != Cause::Denied);
             let Some(error) = error.filter(|error| !matches!(error.cause, Cause::Missing | Cause::BadName)) else {
-                self.closed.pop_front();
+                let finished = self.closed.pop_front();
+                self.drop_entry(finished);
                 continue;
             };
             if file.events > 0 && !std::mem::replace(&mut file.is_logged, true) {
@@ -207,6 +235,7 @@ impl Written {
         let (folder, prefix) = name.rsplit_once('/').unwrap_or(("", name));
         let last = format!("{prefix}.{number}{}", rules.suffix);
         Written {
+            number: number.to_owned(),
             in_use: format!("{folder}/{}{last}{}", rules.in_use_prefix, rules.in_use_suffix),
             name: format!("{folder}/{last}"),
             length: 0,
@@ -216,6 +245,35 @@ impl Written {
             changed: Instant::now(),
             is_uncertain: false,
             is_logged: false,
+            expected_length: None,
+        }
+    }
+
+    fn left_behind(entry: Entry) -> Written {
+        Written {
+            number: entry.number,
+            in_use: entry.in_use,
+            name: entry.name,
+            length: entry.length,
+            // Some, unless its length shows otherwise.
+            events: 1,
+            body_bytes: 0,
+            since: Instant::now(),
+            changed: Instant::now(),
+            is_uncertain: false,
+            is_logged: false,
+            expected_length: Some(entry.end),
+        }
+    }
+
+    /// Before an append of this many bytes.
+    fn entry(&self, bytes: u64) -> Entry {
+        Entry {
+            number: self.number.clone(),
+            in_use: self.in_use.clone(),
+            name: self.name.clone(),
+            length: self.length,
+            end: self.length + bytes,
         }
     }
 
@@ -226,7 +284,14 @@ impl Written {
 
     /// Takes back what a failed write has left, and gives the file its last name.
     async fn finish(&mut self, file_system: &mut FileSystem) -> Result<(), FileError> {
-        if self.events == 0 {
+        let mut is_empty = self.events == 0;
+        if let Some(expected) = self.expected_length {
+            // Only a torn append is taken back. A whole one may have been committed.
+            let length = file_system.length(&self.in_use).await?;
+            self.is_uncertain = (self.length..expected).contains(&length);
+            is_empty = self.is_uncertain && self.length == 0;
+        }
+        if is_empty {
             return file_system.delete(&self.in_use).await;
         }
         if self.is_uncertain {

@@ -26,6 +26,13 @@ impl FileSystem {
         }
     }
 
+    pub(super) async fn length(&mut self, path: &str) -> Result<u64, FileError> {
+        match self {
+            FileSystem::Web(web) => web.length(path).await,
+            FileSystem::Local(disk) => disk.length(path).await,
+        }
+    }
+
     pub(super) async fn delete(&mut self, path: &str) -> Result<(), FileError> {
         match self {
             FileSystem::Web(web) => web.delete(path).await,

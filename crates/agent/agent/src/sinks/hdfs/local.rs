@@ -37,6 +37,10 @@ impl LocalDisk {
         .await
     }
 
+    pub(super) async fn length(&self, path: &str) -> Result<u64, FileError> {
+        self.run(path, |path| Ok(fs::metadata(path)?.len())).await
+    }
+
     pub(super) async fn delete(&self, path: &str) -> Result<(), FileError> {
         self.run(path, |path| fs::remove_file(path)).await
     }
@@ -56,7 +60,11 @@ impl LocalDisk {
             .await
     }
 
-    async fn run(&self, path: &str, operation: impl FnOnce(&Path) -> io::Result<()> + Send + 'static) -> Result<(), FileError> {
+    async fn run<T: Send + 'static>(
+        &self,
+        path: &str,
+        operation: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, FileError> {
         let (lock, owned) = (self.lock.clone().lock_owned().await, PathBuf::from(path));
         let done = tokio::task::spawn_blocking(move || {
             let _guard = lock;

@@ -97,7 +97,7 @@ async fn respond(request: Request<Incoming>, hadoop: Shared, address: String) ->
         ),
         "CREATE" | "APPEND" if is_name_node => (200, json!({"Location": format!("http://{address}{target}")})),
         "CREATE" if path.contains("long") => (403, json!({"RemoteException": {"message": "create: Pathname too long."}})),
-        "APPEND" | "TRUNCATE" if !hadoop.files.contains_key(&path) => (
+        "APPEND" | "TRUNCATE" | "GETFILESTATUS" if !hadoop.files.contains_key(&path) => (
             404,
             json!({"RemoteException": {"exception": "FileNotFoundException", "message": path}}),
         ),
@@ -118,6 +118,8 @@ async fn respond(request: Request<Incoming>, hadoop: Shared, address: String) ->
             hadoop.files.get_mut(&path).unwrap().extend_from_slice(&content);
             (200, Value::Null)
         }
+        "GETFILESTATUS" => (200, json!({"FileStatus": {"length": hadoop.files[&path].len()}})),
+        "DELETE" => (200, json!({"boolean": hadoop.files.remove(&path).is_some()})),
         "TRUNCATE" => {
             hadoop.files.get_mut(&path).unwrap().truncate(query["newlength"].parse().unwrap());
             (200, json!({"boolean": true}))
@@ -324,4 +326,43 @@ async fn a_file_uri_is_written_to_the_local_disk() {
     assert_eq!(files(), [(false, "one\ntwo\n".to_owned()), (true, "three\n".to_owned())]);
     sink.close().await;
     assert_eq!(files()[1], (false, "three\n".to_owned()));
+}
+
+/// A sink that is dropped without being closed leaves what a killed one does.
+#[tokio::test]
+async fn the_next_start_finishes_the_files_of_a_killed_sink() {
+    for (batches, is_torn, unknown_to_the_journal, expected) in [
+        (2, false, "", &["one\none\n"][..]),
+        (2, true, "", &["one\n"]),
+        (1, true, "", &[]),
+        // The journal is from an old copy of the disk.
+        (1, false, "later\n", &["one\nlater\n"]),
+    ] {
+        let ((address, hadoop), state) = (hadoop().await, tempfile::tempdir().unwrap());
+        let start = || {
+            let mut sink = sink(&address, &[("hdfs.path", "/logs"), ("hdfs.rollInterval", "0")]);
+            sink.start(state.path());
+            sink
+        };
+        let mut killed = start();
+        for _ in 0..batches {
+            killed.deliver(&batch(&["one"])).await.unwrap();
+        }
+        start().close().await;
+        let (name, mut content) = hadoop.lock().files.pop_first().unwrap();
+        assert!(name.ends_with(".tmp"), "the file of a running sink is left alone");
+        drop(killed);
+        content.truncate(content.len() - usize::from(is_torn));
+        content.extend_from_slice(unknown_to_the_journal.as_bytes());
+        hadoop.lock().files.insert(name, content);
+        // The lock goes with the task that closes files.
+        let journals = || std::fs::read_dir(state.path().join("open-files")).unwrap().count();
+        while journals() > 0 {
+            tokio::task::yield_now().await;
+            start().close().await;
+        }
+        let hadoop = hadoop.lock();
+        assert_eq!(hadoop.contents(), expected);
+        assert!(!hadoop.files.keys().any(|name| name.ends_with(".tmp")));
+    }
 }

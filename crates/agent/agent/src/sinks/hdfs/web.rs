@@ -215,6 +215,12 @@ impl WebHdfs {
         self.send(&Method::POST, path, "APPEND", content).await
     }
 
+    /// It includes every append that was acknowledged, but perhaps not one in progress.
+    pub(super) async fn length(&mut self, path: &str) -> Result<u64, FileError> {
+        let length = self.ask(&Method::GET, path, "GETFILESTATUS").await?["FileStatus"]["length"].as_u64();
+        Ok(length.ok_or_else(|| Failure::new(format!("Hadoop reports no length for {path}")))?)
+    }
+
     /// No error if there is no such file.
     pub(super) async fn delete(&mut self, path: &str) -> Result<(), FileError> {
         self.ask(&Method::DELETE, path, "DELETE").await.map(drop)
