@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_option_converts_for_an_index_and_is_refused_beside_a_sink_of_bytes() {
+    fn the_option_converts_for_an_index_and_is_refused_with_a_sink_of_bytes() {
         for (name, indexes, passes_bytes, pairs, expected) in [
             ("MS949", true, false, &[][..], Charset::named("MS949")),
             ("MS949", true, true, &[], None),
