@@ -214,6 +214,34 @@ def test_a_backlog_and_dead_letters_outlast_retention_and_the_agents_disk(
     assert written(tmp_path / "out") == ["first", "second"] and offsets(node, "events.k1.dead-letters") == (2, 2)
 
 
+def test_another_reader_does_not_release_the_backlog_of_a_sink_whose_offsets_have_expired(
+    make_node: Callable[..., Node], make_agent: MakeAgent, tmp_path: Path
+) -> None:
+    node = make_node(log_retention_ms=500, group_initial_rebalance_delay_ms=0).start()
+    channel = {"type": "log", "kafka.bootstrap.servers": node.address}
+    first, second = log_with(tmp_path / "logs", "delivered"), log_with(tmp_path / "other")
+    sink = make_agent(*pipeline(None, channel, rolling(tmp_path / "out")), name="sink").start()
+    make_agent(*pipeline(tailing(first), channel, None)).start()
+    make_agent(*pipeline(tailing(second), channel | {"kafka.topic": "no-sinks"}, None), name="second").start()
+    poll("the sink has its line", lambda: written(tmp_path / "out") == ["delivered"], WAIT_S, explain=sink.log)
+    poll("the line is deleted", lambda: offsets(node, "a1.c1") == (1, 1), WAIT_S)
+    assert sink.stop() == 0
+    dohle("consumer-groups", "--bootstrap-server", node.address, "--delete", "--group", "a1.c1")
+
+    def add_and_read(log: Path, topic: str, end: int) -> None:
+        append_lines(log, ["line"])
+        poll("the line is in the channel", lambda: is_read(log), WAIT_S)
+        with Consumer({"bootstrap.servers": node.address, "group.id": "application"}) as application:
+            application.commit(offsets=[TopicPartition(topic, 0, end)], asynchronous=False)
+
+    add_and_read(first, "a1.c1", 2)
+    # Without sinks, the application's commits are enough. Both cleaners run at the same interval.
+    for end in (1, 2, 3):
+        add_and_read(second, "no-sinks", end)
+        poll("the other cleaner has run", lambda end=end: offsets(node, "no-sinks") == (end, end), WAIT_S)
+    assert offsets(node, "a1.c1") == (1, 2)
+
+
 def test_a_new_topic_has_three_replicas_whatever_the_default(make_agent: MakeAgent, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     cluster = make_cluster(tmp_path / "cluster", default_replication_factor=1, min_insync_replicas=1)
     request.addfinalizer(cluster.kill)

@@ -25,7 +25,7 @@ mod watch;
 mod writer;
 
 pub(crate) use access::{check_access, check_reading};
-pub(crate) use claim::{Claim, Claimed};
+pub(crate) use claim::{Claim, Claimed, may_be_claimed};
 pub(crate) use creation::{REPLICAS, TopicConfigs, ensure_topic, is_forbidden, topic_exists, unlimited_retention};
 pub(crate) use subscription::Subscription;
 pub(crate) use topic_check::{TopicCheck, until_unusable};

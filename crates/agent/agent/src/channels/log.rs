@@ -203,7 +203,8 @@ fn set_up(settings: &mut Settings, topic: &Arc<str>, producer: &ProducerConfig, 
     if has_sources && has_default_topic {
         claims.push(Claim::new(settings, &producer.client, Claimed::Topic(topic.to_string())));
     }
-    if has_sinks && settings.value("kafka.consumer.group.id").is_empty() {
+    let has_default_group = settings.value("kafka.consumer.group.id").is_empty();
+    if has_sinks && has_default_group {
         let topics = Subscription::Named(vec![Arc::clone(topic)]);
         claims.push(Claim::new(settings, &consumer.client, Claimed::Group(group.clone(), topics)));
     }
@@ -221,7 +222,8 @@ fn set_up(settings: &mut Settings, topic: &Arc<str>, producer: &ProducerConfig, 
         claims,
         creator: creator.clone(),
         cleaner: cleaner.clone(),
-        group: has_sinks.then_some(group),
+        group,
+        expects_group: has_sinks || !has_default_group,
         has_default_name: has_default_topic,
         is_own: has_default_topic || (has_sources && has_sinks),
     }

@@ -167,7 +167,7 @@ impl Claim {
             ..self.owner.clone()
         };
         loop {
-            let unclaimed = self.unclaimed(&keys, &owner, &self.read(&cluster).await?)?;
+            let unclaimed = self.unclaimed(&keys, &owner, &read(&cluster, &self.client, &self.owners).await?)?;
             if unclaimed.is_empty() || access == Access::Read {
                 return Ok(());
             }
@@ -213,21 +213,31 @@ impl Claim {
             Claimed::Group(..) => "kafka.consumer.group.id",
         }
     }
+}
 
-    /// The present owner of each key.
-    async fn read(&self, cluster: &Arc<Cluster>) -> Result<BTreeMap<String, Owner>, ClaimError> {
-        let mut owners = BTreeMap::new();
-        for (key, value) in self.owners.read(cluster, &self.client).await? {
-            if let Ok(owner) = serde_json::from_slice::<Owner>(&value)
-                && owners.get(&key).is_none_or(|earlier| owner.replaces(earlier))
-            {
-                owners.insert(key, owner);
-            }
-        }
-        Ok(owners)
+/// Whether sinks have claimed `group` for `topic`, or may have: only a cluster that forbids the claims counts as having none.
+pub(crate) async fn may_be_claimed(cluster: &Arc<Cluster>, client: &ClientConfig, group: &str, topic: &str) -> bool {
+    let owners = OwnersTopic::of(group);
+    match tokio::time::timeout(CLAIM_MAX, Box::pin(read(cluster, client, &owners))).await {
+        Ok(Ok(owners)) => owners.contains_key(&group_key(group, topic)),
+        Ok(Err(ClaimError::Forbidden(_))) => false,
+        _ => true,
     }
 }
 
 pub(super) fn group_key(group: &str, topic: &str) -> String {
     format!("group {group} on topic {topic}")
+}
+
+/// The present owner of each key.
+async fn read(cluster: &Arc<Cluster>, client: &ClientConfig, topic: &OwnersTopic) -> Result<BTreeMap<String, Owner>, ClaimError> {
+    let mut owners = BTreeMap::new();
+    for (key, value) in topic.read(cluster, client).await? {
+        if let Ok(owner) = serde_json::from_slice::<Owner>(&value)
+            && owners.get(&key).is_none_or(|earlier| owner.replaces(earlier))
+        {
+            owners.insert(key, owner);
+        }
+    }
+    Ok(owners)
 }

@@ -17,7 +17,7 @@ use tokio::sync::OnceCell;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::failure::Failure;
-use crate::kafka::{Claim, REPLICAS, TopicConfigs, ensure_topic, is_forbidden, topic_exists, unlimited_retention};
+use crate::kafka::{Claim, REPLICAS, TopicConfigs, ensure_topic, is_forbidden, may_be_claimed, topic_exists, unlimited_retention};
 use crate::limits::BACKOFF;
 use crate::outage::Outage;
 
@@ -51,8 +51,10 @@ pub(super) struct Config {
     pub(super) creator: ClientConfig,
     /// The client that can see the channel's group.
     pub(super) cleaner: ClientConfig,
-    /// The group of this agent's sinks; `None` without sinks.
-    pub(super) group: Option<String>,
+    /// The group of the channel's sinks, which may run in another agent.
+    pub(super) group: String,
+    /// Whether this agent has sinks, or its file names their group.
+    pub(super) expects_group: bool,
     pub(super) has_default_name: bool,
     /// Whether an existing topic is the channel's own, and not an application's that it merely reads or writes.
     pub(super) is_own: bool,
@@ -152,7 +154,9 @@ impl Config {
         }
         old.retain(|partition, offset| starts.get(partition).is_some_and(|start| *offset > *start));
         if !old.is_empty() {
-            let mut delivered = deletable(old, &self.committed(&admin).await?, self.group.as_deref());
+            // The offsets of sinks that have been away for long have expired, but their claim has not.
+            let has_sinks = self.expects_group || may_be_claimed(admin.cluster(), &self.cleaner, &self.group, &self.name).await;
+            let mut delivered = deletable(old, &self.committed(&admin).await?, has_sinks.then_some(&self.group));
             delivered.retain(|partition, offset| *offset > starts[partition]);
             admin
                 .delete_records(&delivered)
