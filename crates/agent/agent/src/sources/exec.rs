@@ -1,11 +1,12 @@
 //! `exec`: each line that a command prints is an event.
 //!
-//! What the command has printed and the channels do not have yet is lost when the agent ends: the command is not asked to say it again.
+//! A stop ends the command and reads its output to the end. A crash loses what the channels do not have yet: a pipe cannot be read again.
 
+use std::convert::Infallible;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -41,7 +42,7 @@ pub(super) fn make(settings: &mut Settings) -> Option<Box<dyn Source>> {
     }
     settings.warn(
         "command",
-        "lines that are not in the channels yet are lost when the agent stops; TAILDIR and spooldir lose none",
+        "lines that are not in the channels yet are lost if the agent crashes; TAILDIR and spooldir lose none",
     );
     Some(Box::new(Exec {
         command,
@@ -93,24 +94,33 @@ impl Exec {
             tokio::spawn(log_lines(Receiver::from_owned_fd(OwnedFd::from(errors))?));
         }
         let printed = child.stdout.take().map(OwnedFd::from).expect("it is piped");
-        let read = self.read_lines(Receiver::from_owned_fd(printed)?, collector, stop).await;
-        let status = end(child, stop).await?;
-        read.map(|()| status)
+        let printed = Receiver::from_owned_fd(printed)?;
+        let (group, killed) = (Pid::from_child(&child), CancellationToken::new());
+        let finishing = async {
+            // A process that has left the group can keep the pipe open.
+            let read = killed.run_until_cancelled(self.read_lines(printed, collector, stop)).await;
+            let status = tokio::task::spawn_blocking(move || child.wait()).await.map_err(io::Error::other)?;
+            read.unwrap_or(Ok(())).and(status)
+        };
+        tokio::select! {
+            biased;
+            never = signal_on_stop(group, stop, &killed) => match never {},
+            status = finishing => status,
+        }
     }
 
     async fn read_lines(&self, mut printed: Receiver, collector: &Collector, stop: &CancellationToken) -> io::Result<()> {
         let mut lines = Inbox::new(ByLine {
             line_bytes_max: LINE_BYTES_MAX,
         });
-        while let Some(count) = stop.run_until_cancelled(lines.fill(&mut printed)).await {
-            let is_end = count? == 0;
+        loop {
+            let is_end = lines.fill(&mut printed).await? == 0;
             let read: Vec<Event> = lines.take(is_end).map(|line| self.charset.event(line.bytes)).collect();
             let events = || read.clone();
             if put_or_record_loss(collector, stop, "the command", events).await.is_err() || is_end {
-                break;
+                return Ok(());
             }
         }
-        Ok(())
     }
 }
 
@@ -125,25 +135,15 @@ async fn log_lines(mut errors: Receiver) {
     }
 }
 
-/// Waits for the end of a command; one that is to stop is asked first, and then made to.
-async fn end(mut child: Child, stop: &CancellationToken) -> io::Result<ExitStatus> {
-    let group = Pid::from_child(&child);
-    let mut waiting = tokio::task::spawn_blocking(move || child.wait());
-    for signal in [Signal::TERM, Signal::KILL] {
-        let grace_period = async {
-            stop.cancelled().await;
-            if signal == Signal::KILL {
-                tokio::time::sleep(COMMAND_STOP_MAX).await;
-            }
-        };
-        tokio::select! {
-            status = &mut waiting => return status.map_err(io::Error::other)?,
-            () = grace_period => {}
-        }
-        // It may have ended in this moment.
-        let _ = kill_process_group(group, signal);
-    }
-    waiting.await.map_err(io::Error::other)?
+/// After `stop`, sends SIGTERM to a command's process group, and SIGKILL when the grace period is over. Never returns.
+async fn signal_on_stop(group: Pid, stop: &CancellationToken, killed: &CancellationToken) -> Infallible {
+    stop.cancelled().await;
+    // The command may have exited already.
+    let _ = kill_process_group(group, Signal::TERM);
+    tokio::time::sleep(COMMAND_STOP_MAX).await;
+    let _ = kill_process_group(group, Signal::KILL);
+    killed.cancel();
+    std::future::pending().await
 }
 
 #[cfg(test)]
@@ -163,6 +163,19 @@ mod tests {
         let running = tokio::spawn(make(&mut settings).unwrap().run(collector, stop.clone()));
         assert_eq!(collected.next().await.body, "2");
         stop.cancel();
+        running.await.unwrap().unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_stop_takes_the_lines_that_the_command_prints_until_it_exits() {
+        let (collector, mut collected) = collecting(100);
+        let script = "trap 'echo last; exit' TERM; echo first; while :; do sleep 0.1; done";
+        let mut settings = Settings::of_pairs("a1.sources.r1", &[("shell", "/bin/sh -c"), ("command", script)]);
+        let stop = CancellationToken::new();
+        let running = tokio::spawn(make(&mut settings).unwrap().run(collector, stop.clone()));
+        assert_eq!(collected.next().await.body, "first");
+        stop.cancel();
+        assert_eq!(collected.next().await.body, "last");
         running.await.unwrap().unwrap();
     }
 
