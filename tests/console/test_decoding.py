@@ -91,16 +91,16 @@ def test_other_formats_are_decoded_and_invalid_records_say_why(console: Console,
 
 def test_the_versions_of_a_subject_are_compared(console: Console, registry: str) -> None:
     subject = "../<b>orders</b>?#"
+    register(registry, subject, json.dumps({**ORDER, "fields": [{"name": "id", "type": "int"}, FIELDS[1]]}))
     register(registry, subject, json.dumps(ORDER))
-    register(registry, subject, json.dumps({**ORDER, "fields": [{"name": "id", "type": "double"}, FIELDS[1]]}))
     console.go("schemas", filter="<b>")
     expect(console.rows("Subjects").locator("td")).to_contain_text([subject, "Avro", "2"])
     console.main.get_by_role("link", name=subject).click()
     expect(console.figure("Compatibility")).to_have_text("BACKWARD")
     expect(console.main.locator("pre")).to_contain_text(f'"doc": "{MARKUP}"')
     console.fill(against="1")
-    expect(console.main.locator("del")).to_have_text(['- "type": "long"'])
-    expect(console.main.locator("ins")).to_have_text(['+ "type": "double"'])
+    expect(console.main.locator("del")).to_have_text(['- "type": "int"'])
+    expect(console.main.locator("ins")).to_have_text(['+ "type": "long"'])
 
 
 def test_a_search_says_so_if_the_registry_is_down(open_console: Callable[..., Console], tmp_path: pathlib.Path) -> None:
