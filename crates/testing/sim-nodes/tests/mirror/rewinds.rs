@@ -271,7 +271,7 @@ fn a_follower_that_has_compacted_beyond_a_failback_is_copied_again() {
             if loses_checkpoint {
                 // As after a crash in the middle of a round.
                 main.crash(3);
-                let checkpoint = std::path::Path::new(dohle_sim_nodes::DATA_DIR).join("cleaner-offset-checkpoint");
+                let checkpoint = Path::new(DATA_DIR).join("cleaner-offset-checkpoint");
                 main.disk(3).remove_file(&checkpoint).unwrap();
                 main.configure(3, "log.cleaner.backoff.ms", NEVER_MS);
                 main.configure(3, "log.cleaner.enable", "false");
