@@ -125,6 +125,9 @@ def test_a_restart_neither_renews_nor_shortens_the_life_of_a_producer(node: Meas
     stop(node)
     node.start()
     assert write(node, producer_id, 0) == offset
+    if stop is Node.kill:
+        # Recovery has rewritten the unsynced tail, and a producer that wrote at the file's time gets a grace period.
+        written = time.time()
 
     stop(node)
     poll("the producer has expired", lambda: time.time() > written + expiration_s, TIMEOUT_S)

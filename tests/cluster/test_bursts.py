@@ -139,4 +139,5 @@ def test_a_follower_returns_while_clients_have_all_the_connections_they_can_get(
 
     follower.start()
     cluster.wait("the follower is in sync", lambda: writer.partitions("t")[0][2] == {leader.id, follower.id})
-    assert writer.produce("t", 0, b"after", timeout_ms=60_000)[0] == 0
+    # The leader's replica applies the new ISR a moment after Metadata shows it.
+    cluster.wait("the write is accepted", lambda: writer.produce("t", 0, b"after", timeout_ms=60_000)[0] == 0)
