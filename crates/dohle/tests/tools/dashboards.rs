@@ -102,9 +102,13 @@ fn of_a_table() -> String {
 }
 
 fn of_an_agent() -> String {
-    let agent = Agent::start("a1.channels=c1\na1.channels.c1.type=memory\na1.sinks=k1\na1.sinks.k1.type=null\na1.sinks.k1.channel=c1\n");
-    agent.wait_until("the sink has metrics", |agent| {
-        agent.metrics("text/plain").contains(r#"{sink="k1"}"#)
+    let agent = Agent::start(
+        "a1.sources=r1\na1.sources.r1.type=seq\na1.sources.r1.totalEvents=1\na1.sources.r1.channels=c1\n\
+         a1.channels=c1\na1.channels.c1.type=memory\na1.sinks=k1\na1.sinks.k1.type=null\na1.sinks.k1.channel=c1\n",
+    );
+    agent.wait_until("the source and the sink have metrics", |agent| {
+        let text = agent.metrics("text/plain");
+        text.contains(r#"{source="r1"}"#) && text.contains(r#"{sink="k1"}"#)
     });
     agent.metrics("text/plain")
 }
