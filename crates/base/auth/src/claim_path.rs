@@ -1,5 +1,7 @@
 //! The path to a claim of a token: names between dots, or the part of JSONPath that selects one claim, as Strimzi's settings have it.
 
+use serde_json::Value;
+
 /// What [`parse`] accepts, for error messages.
 pub const SYNTAX: &str = "one claim, written like groups, realm_access.roles, $.groups or $['my.claim'].roles";
 
@@ -19,6 +21,12 @@ pub fn parse(text: &str) -> Option<Vec<&str>> {
         }
         rest = after_separator(after)?;
     }
+}
+
+/// The claim that has exactly this name, or else the one at this path. Null if there is none.
+pub fn find<'a>(claims: &'a Value, name: &str) -> &'a Value {
+    let nested = || parse(name)?.into_iter().try_fold(claims, |parent, key| parent.get(key));
+    claims.get(name).or_else(nested).unwrap_or(&Value::Null)
 }
 
 fn after_separator(text: &str) -> Option<&str> {

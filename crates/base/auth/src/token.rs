@@ -5,6 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 
+use crate::claim_path;
 use crate::groups::Groups;
 use crate::limits::TEXT_BYTES_MAX;
 
@@ -239,8 +240,8 @@ impl TokenRules {
         if !audiences(claims).any(|audience| self.audiences.iter().any(|it| it == audience)) {
             return Err(TokenError::Audience);
         }
-        let user = claims.get(&self.user_claim).and_then(Value::as_str).filter(|user| !user.is_empty());
-        let user = user.ok_or(TokenError::Claims)?.to_owned();
+        let user = claim_path::find(claims, &self.user_claim).as_str();
+        let user = user.filter(|user| !user.is_empty()).ok_or(TokenError::Claims)?.to_owned();
         let groups = self.groups_claim.as_ref().map(|name| Groups::from_claims(claims, name));
         let groups = groups.transpose()?.unwrap_or_default();
         Ok(Token { user, groups, ends_s })

@@ -242,6 +242,15 @@ fn claims_are_compared_exactly_and_times_within_the_clock_skew() {
         verify(&by_email, &with("email", json!("a@example.org"))).unwrap().user,
         "a@example.org"
     );
+    for path in ["auth.userid", "['auth'].userid", "$.auth.userid"] {
+        let nested = TokenRules {
+            user_claim: path.to_owned(),
+            ..rules()
+        };
+        assert_eq!(verify(&nested, &with("auth", json!({"userid": "bob"}))).unwrap().user, "bob");
+        assert_eq!(verify(&nested, &with("auth", json!("bob"))), Err(TokenError::Claims));
+        assert_eq!(verify(&nested, &with(path, json!("eve"))).unwrap().user, "eve");
+    }
 }
 
 #[test]

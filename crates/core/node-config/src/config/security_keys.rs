@@ -138,7 +138,7 @@ pub(super) const SECURITY_KEYS: &[ConfigKey] = &[
         "sasl.oauthbearer.sub.claim.name",
         Text,
         Some("sub"),
-        "The token claim that holds the user name.",
+        "The token claim that holds the user name. A nested claim is written like `auth.userid`.",
     ),
     fixed(
         "sasl.oauthbearer.token.endpoint.url",

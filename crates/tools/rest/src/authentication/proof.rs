@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use dohle_auth::{ClientLogin, Groups, HttpCredentials, Mechanism, unverified_claims};
+use dohle_auth::{ClientLogin, Groups, HttpCredentials, Mechanism, claim_path, unverified_claims};
 use dohle_client::{LoginSource, Security};
 use dohle_tls::ClientTls;
 use serde_json::Value;
@@ -94,7 +94,9 @@ impl Proof {
     pub(crate) fn user_name(&self, user_claim: Option<&str>) -> Option<String> {
         match self {
             Proof::Header(HttpCredentials::Basic { user, .. }) | Proof::Certificate { user, .. } => Some(user.clone()),
-            Proof::Header(HttpCredentials::Bearer(token)) => Some(unverified_claims(token)?[user_claim?].as_str()?.to_owned()),
+            Proof::Header(HttpCredentials::Bearer(token)) => {
+                Some(claim_path::find(&unverified_claims(token)?, user_claim?).as_str()?.to_owned())
+            }
         }
     }
 
@@ -152,12 +154,12 @@ fn possible_groups(claims: &Value) -> BTreeMap<String, BTreeSet<String>> {
 
 /// A token that does not say whose it is stands for a user of its own.
 fn bearer_of(token: &str, user_claim: &str) -> String {
-    match unverified_claims(token).filter(|claims| claims[user_claim].is_string()) {
+    match unverified_claims(token).filter(|claims| claim_path::find(claims, user_claim).is_string()) {
         Some(claims) => {
             let names: Value = NAMING_CLAIMS
                 .into_iter()
                 .chain([user_claim])
-                .map(|name| claims[name].clone())
+                .map(|name| claim_path::find(&claims, name).clone())
                 .collect();
             format!("claims {names}")
         }

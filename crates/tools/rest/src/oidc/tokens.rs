@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dohle_auth::oidc::TokenResponse;
-use dohle_auth::{audiences, unverified_claims};
+use dohle_auth::{audiences, claim_path, unverified_claims};
 use dohle_service::clock;
 use tokio::time::Instant;
 
@@ -38,7 +38,7 @@ impl Tokens {
         Tokens {
             scope: response.scope,
             logout_hint: response.id_token.filter(is_for_client_alone),
-            user: claims[user_claim].as_str().unwrap_or_default().to_owned(),
+            user: claim_path::find(&claims, user_claim).as_str().unwrap_or_default().to_owned(),
             access_token: response.access_token,
             refresh_token: response.refresh_token,
             expires_at: now + lifetime,
