@@ -138,6 +138,9 @@ pub struct NodeReport {
     /// The highest level of `dohle.metadata` that the node supports, or 0 from a release before 0.8.0.
     #[field(tag = 42)]
     pub metadata_level_max: i16,
+    /// Of the topics that the caller may describe.
+    #[field(tag = 43)]
+    pub stray_logs: Vec<StrayLog>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -156,6 +159,15 @@ pub struct ReplicaLoss {
     pub damage_end: i64,
     /// Whether any record below `damage_end` can still be read.
     pub has_earlier_records: bool,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A log that the broker has kept of a partition that was moved away from it, and has no leader.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct StrayLog {
+    pub topic: String,
+    pub partition: i32,
     pub unknown_tagged_fields: TaggedFields,
 }
 

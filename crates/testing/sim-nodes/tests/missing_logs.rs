@@ -127,6 +127,30 @@ fn a_missing_log_starts_empty_when_the_operator_accepts_that() {
     }
 }
 
+#[test]
+fn an_accepted_loss_keeps_the_records_that_a_former_replica_has() {
+    simulate(|| {
+        let cluster = Cluster::builder(4).controllers(1).brokers(3).start();
+        let partition = cluster.topic("t").on(&[2, 3]).set("min.insync.replicas", "1").create();
+        partition.write(0..100);
+        cluster.stop(3);
+        partition.move_to(&[2, 4]);
+        partition.write(100..150);
+        for id in [4, 2] {
+            cluster.stop(id);
+            cluster.disk(id).remove_dir(&Path::new(DATA_DIR).join("t-0")).unwrap();
+        }
+        [2, 4, 3].into_iter().for_each(|id| cluster.restart(id));
+        sleep(secs(30));
+        assert_contains(&cluster.dohle("accept-loss").success(), "A copy from before a move is on broker 3");
+        assert_eq!(partition.metadata().replicas.len(), 2);
+        assert_contains(&cluster.dohle("accept-loss --execute").success(), "Accepted.");
+        wait_until("the partition is back on its replicas", || partition.metadata().replicas == [2, 4]);
+        partition.wait_for_isr(&[2, 4]);
+        assert_eq!(partition.read_numbers(), Vec::from_iter(0..100));
+    });
+}
+
 fn remove_segment_on_all(cluster: &Cluster, partition: &Partition, index: usize) {
     sleep(secs(120));
     stop_all(cluster);

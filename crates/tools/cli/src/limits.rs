@@ -98,6 +98,9 @@ pub(crate) const SCRAM_ITERATIONS: std::ops::RangeInclusive<u32> = 4096..=16384;
 /// Of name, salt and password of a user together; the metadata hold no longer name or salt.
 pub(crate) const SCRAM_USER_BYTES_MAX: usize = i16::MAX as usize;
 
+/// How long `accept-loss` waits for a former replica to open its log and report it.
+pub(crate) const STRAY_LOG_REPORT_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// How often a tool that moves replicas looks how far they are, and how often it says so.
 pub(crate) const MOVES_POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) const MOVES_REPORT_INTERVAL: Duration = Duration::from_secs(5);

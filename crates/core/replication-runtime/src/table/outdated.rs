@@ -6,7 +6,7 @@ use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::brokers::BrokerImage;
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::messages::broker_heartbeat::{CUT_SHORT, ReplicaReport};
-use dohle_protocol::node_report::ReplicaLoss;
+use dohle_protocol::node_report::{ReplicaLoss, StrayLog};
 use uuid::Uuid;
 
 use super::ReplicaTable;
@@ -55,6 +55,25 @@ impl ReplicaTable {
             ..ReplicaLoss::default()
         };
         outdated.iter().chain(&truncated).map(to_loss).collect()
+    }
+
+    /// The logs of partitions without a leader that were moved away while this broker was down. They are outdated, but may be the last copy.
+    pub fn stray_logs_without_leader(&self, image: &ClusterImage) -> Vec<StrayLog> {
+        let found = self.found.lock();
+        let identities = found.values().map(|(log, _)| &log.identity).filter(|log| {
+            let partition = image
+                .topic_by_id(log.topic_id)
+                .and_then(|topic| topic.partitions.get(&log.partition));
+            partition.is_some_and(|partition| partition.leader.is_none() && !partition.replicas.contains(&self.services.me))
+        });
+        let strays = identities.map(|log| StrayLog {
+            topic: log.topic.to_string(),
+            partition: log.partition.0,
+            ..StrayLog::default()
+        });
+        let mut strays = Vec::from_iter(strays);
+        strays.sort_by(|one, other| (&one.topic, one.partition).cmp(&(&other.topic, other.partition)));
+        strays
     }
 
     /// The open replicas that `accepts` selects by their partition, this broker and their directory.

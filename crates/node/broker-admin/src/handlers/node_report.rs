@@ -86,6 +86,7 @@ fn hide_topics(broker: &BrokerState, ctx: &RequestContext, request: &NodeQuestio
         report.topics.retain(|topic| sees(&topic.name));
         report.tiered_topics.retain(|topic| sees(&topic.name));
         report.losses.retain(|loss| sees(&loss.topic));
+        report.stray_logs.retain(|log| sees(&log.topic));
         report.lost_tails.retain(|tail| sees(&tail.topic));
         report.possible_losses.retain(|loss| sees(&loss.topic));
         if let Some(topic) = &request.validation_of {
@@ -135,9 +136,10 @@ async fn add_losses(broker: &BrokerState, report: &mut NodeReport) {
         // A replica is listed once: an outdated log counts as missing, whatever damage it has.
         let losses = BTreeMap::from_iter(losses.map(|loss| ((loss.topic.clone(), loss.partition), loss)));
         let lost_tails = replicas().filter_map(|replica| replica.lost_tail()).collect();
-        (damaged as i32, losses.into_values().collect(), lost_tails)
+        let stray_logs = table.stray_logs_without_leader(&image);
+        (damaged as i32, losses.into_values().collect(), lost_tails, stray_logs)
     };
-    (report.damaged_replicas, report.losses, report.lost_tails) = system::spawn_blocking(find).await.unwrap_or_default();
+    (report.damaged_replicas, report.losses, report.lost_tails, report.stray_logs) = system::spawn_blocking(find).await.unwrap_or_default();
     report.possible_losses = broker.replica_node.possible_losses();
 }
 

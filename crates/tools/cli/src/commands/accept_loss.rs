@@ -1,5 +1,6 @@
 //! `dohle accept-loss`: gives up records that no replica has any more, so that their partitions work again.
 
+mod former_replicas;
 mod gaps;
 mod groups;
 
@@ -20,6 +21,7 @@ use crate::arguments::run_tool;
 use crate::connect::{ServerArgs, block_on};
 use crate::output::stdout;
 use crate::unreadable_logs::OpenLogs;
+use former_replicas::FormerReplicas;
 
 /// Give up records that no replica has any more, so that their partitions work again.
 ///
@@ -48,7 +50,7 @@ struct AcceptLossArgs {
 #[derive(Debug, PartialEq)]
 enum Loss {
     /// An unclean election gives up the logs on these brokers.
-    MissingLogs(Vec<i32>),
+    MissingLogs(Vec<i32>, Option<FormerReplicas>),
     /// The log starts at `end` instead of `start`.
     Damage { start: i64, end: i64, has_earlier_records: bool },
     /// These brokers, the leader first, put gaps in place of the lost records. `None` if those could not be listed.
@@ -86,7 +88,7 @@ async fn accept(args: &AcceptLossArgs) -> Result<ExitCode> {
                 format!("Not accepted: {reason}")
             }
             None if args.execute => {
-                elected.extend(matches!(loss, Loss::MissingLogs(_)).then(|| partition.clone()));
+                elected.extend(matches!(loss, Loss::MissingLogs(..)).then(|| partition.clone()));
                 "Accepted.".to_owned()
             }
             None => "Add --execute to accept that.".to_owned(),
@@ -116,12 +118,20 @@ async fn accept(args: &AcceptLossArgs) -> Result<ExitCode> {
 
 async fn find(admin: &Admin, args: &AcceptLossArgs) -> Result<BTreeMap<TopicPartition, Finding>> {
     let mut reports = Reports::new();
+    let mut stray_holders: BTreeMap<TopicPartition, Vec<i32>> = BTreeMap::new();
     let brokers = admin.describe_cluster(true).await?.brokers;
     let down = BTreeSet::from_iter(brokers.iter().filter(|it| it.is_fenced).map(|it| it.broker.id));
     for id in brokers.iter().filter(|it| !it.is_fenced).map(|it| it.broker.id) {
         let report = admin.node_report(id, &NodeQuestion::default()).await;
         let report = report.with_context(|| format!("cannot ask broker {id} for its logs"))?;
-        for loss in report.with_context(|| format!("broker {id} does not run Dohle"))?.losses {
+        let report = report.with_context(|| format!("broker {id} does not run Dohle"))?;
+        for log in report.stray_logs {
+            stray_holders
+                .entry(TopicPartition::new(&*log.topic, log.partition))
+                .or_default()
+                .push(id);
+        }
+        for loss in report.losses {
             let partition = TopicPartition::new(&*loss.topic, loss.partition);
             reports.entry(partition).or_default().insert(id, loss);
         }
@@ -138,6 +148,9 @@ async fn find(admin: &Admin, args: &AcceptLossArgs) -> Result<BTreeMap<TopicPart
             let name = TopicPartition::new(topic.name.clone(), partition.index);
             let finding = reports.get(&name).and_then(|losses| assess(partition, losses, &down, args));
             if let Some(mut finding) = finding {
+                if let (Loss::MissingLogs(_, former), Some(holders)) = (&mut finding.loss, stray_holders.get(&name)) {
+                    *former = FormerReplicas::of(partition, holders);
+                }
                 finding.obstacle = open_logs.obstacle(&name, partition).or(finding.obstacle);
                 add_gaps(admin, &name, &mut finding, args).await;
                 findings.insert(name, finding);
@@ -157,7 +170,7 @@ async fn find(admin: &Admin, args: &AcceptLossArgs) -> Result<BTreeMap<TopicPart
 fn assess(partition: &Partition, losses: &BTreeMap<i32, ReplicaLoss>, down: &BTreeSet<i32>, args: &AcceptLossArgs) -> Option<Finding> {
     let loss = if partition.leader < 0 {
         let missing = Vec::from_iter(losses.iter().filter(|(_, loss)| loss.is_missing).map(|(id, _)| *id));
-        (!missing.is_empty()).then_some(Loss::MissingLogs(missing))?
+        (!missing.is_empty()).then_some(Loss::MissingLogs(missing, None))?
     } else {
         let of_leader = losses.get(&partition.leader).filter(|loss| !loss.is_missing)?;
         // A follower without damage has the records, unless it is still copying the leader's log.
@@ -208,10 +221,15 @@ async fn add_gaps(admin: &Admin, partition: &TopicPartition, finding: &mut Findi
 impl Loss {
     fn describe(&self) -> String {
         match self {
-            Loss::MissingLogs(brokers) => {
-                let noun = if brokers.len() == 1 { "broker" } else { "brokers" };
-                let brokers = Vec::from_iter(brokers.iter().map(i32::to_string)).join(", ");
-                format!("the log is missing on {noun} {brokers}. The partition goes on with the longest remaining log, or an empty one.")
+            Loss::MissingLogs(brokers, former) => {
+                let brokers = name_brokers(brokers);
+                let copy = former.as_ref().map_or(String::new(), |former| {
+                    format!(
+                        " A copy from before a move is on {}, and is compared too.",
+                        name_brokers(&former.brokers)
+                    )
+                });
+                format!("the log is missing on {brokers}.{copy} The partition goes on with the longest remaining log, or an empty one.")
             }
             Loss::Damage {
                 start,
@@ -230,14 +248,21 @@ impl Loss {
     }
 }
 
+fn name_brokers(ids: &[i32]) -> String {
+    let noun = if ids.len() == 1 { "broker" } else { "brokers" };
+    format!("{noun} {}", Vec::from_iter(ids.iter().map(i32::to_string)).join(", "))
+}
+
 /// Returns the reasons of the failures.
 async fn execute(admin: &Admin, findings: &BTreeMap<TopicPartition, Finding>) -> Result<BTreeMap<TopicPartition, String>> {
     let mut elections = BTreeSet::new();
     let mut deletions = BTreeMap::new();
     let mut filled = Vec::new();
+    let mut rejoined = Vec::new();
     for (partition, finding) in findings.iter().filter(|(_, finding)| finding.obstacle.is_none()) {
         match &finding.loss {
-            Loss::MissingLogs(_) => drop(elections.insert(partition.clone())),
+            Loss::MissingLogs(_, None) => drop(elections.insert(partition.clone())),
+            Loss::MissingLogs(_, Some(former)) => rejoined.push((partition.clone(), former.elect(admin, partition).await)),
             Loss::Damage { end, .. } => drop(deletions.insert(partition.clone(), *end)),
             Loss::Gaps(brokers, Some(listed)) => filled.push((partition.clone(), gaps::accept(admin, partition, brokers, listed).await)),
             Loss::Gaps(_, None) => {}
@@ -250,6 +275,7 @@ async fn execute(admin: &Admin, findings: &BTreeMap<TopicPartition, Finding>) ->
     let deleted = admin.delete_records(&deletions).await;
     let outcomes = elected
         .into_iter()
+        .chain(rejoined)
         .chain(filled)
         .chain(deleted.into_iter().map(|(partition, start)| (partition, start.map(drop))));
     Ok(outcomes
