@@ -85,9 +85,11 @@ impl Fingerprint {
         self.leader_epochs.push(it.leader_epoch.0.into());
         self.partition_epochs.push(it.partition_epoch.into());
         for broker in image.brokers().iter() {
-            let was_outranked = it.last_in_sync_of(broker.id).is_some_and(|known| known.was_outranked);
+            let known = it.last_in_sync_or_hidden(broker.id);
+            let was_outranked = known.is_some_and(|known| known.was_outranked);
+            self.add(known.map_or(&[][..], |known| &known.hidden_in));
             self.add((broker.fenced, broker.is_redundant, broker.in_controlled_shutdown, was_outranked));
-            let last_in_sync = it.last_in_sync_of(broker.id).map_or(-1, |known| known.broker_epoch);
+            let last_in_sync = known.map_or(-1, |known| known.broker_epoch);
             self.broker_epochs[broker.id.0 as usize].extend([broker.epoch, broker.unfenced_epoch, last_in_sync]);
             for epoch in [broker.unfenced_epoch, last_in_sync] {
                 self.add(broker.directories.was_absent(Uuid::from_u128(1), epoch));

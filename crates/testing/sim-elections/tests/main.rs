@@ -111,6 +111,18 @@ fn if_the_only_copy_of_a_record_may_be_gone_the_operator_decides() {
 }
 
 #[test]
+fn a_volume_that_returns_stands_in_for_a_lost_disk() {
+    use Step::{Crash, Start, Swap};
+    for policy in [Commit, Unset] {
+        let scenario = two(policy, 2, &[Unmount, NewDisk, FailedStart]);
+        let unmounted = [Crash(1), Step::Unmount(1), Start(1)];
+        let history = [&unmounted[..], &[Crash(0), Step::NewDisk(0), Crash(1), Swap(1)]].concat();
+        assert_eq!(replay(&scenario, &history), None);
+        assert_findings(&scenario.after(&unmounted), &[Finding::NeedsOperator]);
+    }
+}
+
+#[test]
 fn the_faults_that_are_not_survived_do_lose() {
     assert_loses(&two(Os, 2, &[PowerFailure, PowerFailure]));
     assert_loses(&two(Os, 2, &[PowerFailure, Unmount]));

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use dohle_sim_nodes::{Cluster, DATA_DIR, MachineId, NodeFault, Partition, block_on, secs, simulate, sleep, wait_until};
+use dohle_sim_nodes::{Cluster, DATA_DIR, MachineId, NodeFault, Partition, block_on, network, secs, simulate, sleep, wait_until};
 use dohle_storage::Disk;
 
 use crate::assert_contains;
@@ -46,6 +46,32 @@ fn a_replica_that_is_behind_does_not_replace_the_last_in_sync_one_without_its_vo
             assert_waits_for_missing_log(&cluster, &partition);
             remount(&cluster, 2, 0);
             assert_has_all(&partition, replicas, 100);
+        });
+    }
+}
+
+#[test]
+fn a_volume_that_returns_stands_in_for_the_disk_of_the_last_in_sync_replica() {
+    for policy in ["commit", "os"] {
+        simulate(move || {
+            let cluster = with_brokers(3);
+            let topic = cluster.topic("t").on(&[2, 3, 4]).set("min.insync.replicas", "2");
+            let partition = topic.set("flush.policy", policy).create();
+            cluster.stop(4);
+            partition.write(0..10);
+            cluster.crash(3);
+            cluster.unmount(3, 0);
+            // Broker 3 reports its loss, but cannot copy the log.
+            network::cut(3, 2);
+            cluster.restart(3);
+            assert_eq!(partition.leader(), 2);
+            cluster.crash(2);
+            cluster.unmount(2, 0);
+            network::heal();
+            cluster.restart_all();
+            assert_waits_for_missing_log(&cluster, &partition);
+            remount(&cluster, 3, 0);
+            assert_has_all(&partition, &[2, 3, 4], 10);
         });
     }
 }

@@ -5,6 +5,7 @@
 
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
 use dohle_replication::Condition;
+use uuid::Uuid;
 
 use super::observations::Observations;
 use crate::image::ClusterImage;
@@ -59,6 +60,8 @@ pub(super) enum Cause {
     NewMinimum,
     /// The broker starts a new log, which must not pass for the one that was in sync.
     Rebuild(BrokerId),
+    /// The broker has a directory again without which its log was missing. The log is now in this directory, or still missing.
+    VolumeReturned(BrokerId, Option<Uuid>),
     /// The cluster has reached the level at which leaders release the ELR.
     Upgrade,
 }
@@ -164,7 +167,7 @@ impl PartitionChange<'_> {
     pub(super) fn record(mut self) -> Option<PartitionChangeRecord> {
         match self.cause {
             Cause::Release | Cause::NewMinimum => self.update_eligible(self.cause == Cause::Release),
-            Cause::Rebuild(_) => {}
+            Cause::Rebuild(_) | Cause::VolumeReturned(..) => {}
             Cause::Upgrade => {
                 let others = self.before.replicas.iter().filter(|id| !self.before.was_in_sync(**id));
                 self.after.last_known_elr.extend(others);
@@ -396,18 +399,29 @@ impl PartitionChange<'_> {
     }
 
     /// Remembers in which broker epoch each member of the last known ELR was in sync, until it reports a loss. The last ISR member
-    /// keeps its entry even then, because its volume may return.
+    /// keeps its entry even then, because its volume may return. So does any other whose missing log may be on an absent volume.
     fn update_last_in_sync(&mut self) {
-        let has_lost = |id: BrokerId| [Cause::Loss(id), Cause::Rebuild(id)].contains(&self.cause) && !self.after.isr.contains(&id);
-        let entry = |&broker: &BrokerId| match self.was_complete(broker) {
-            true => Some(LastInSync {
-                broker,
-                broker_epoch: self.rules.image.broker(broker)?.unfenced_epoch,
-                was_outranked: matches!(self.cause, Cause::Outranked { .. }),
-            }),
-            false => self.before.last_in_sync_of(broker).copied(),
+        let (image, observations) = (self.rules.image, self.rules.observations);
+        let may_be_hidden = |id| observations.condition(id, self.key) == Some(Condition::Missing) && image.features().leaders_release_elr();
+        let entry = |&broker: &BrokerId| {
+            let known = match self.was_complete(broker) {
+                true => LastInSync {
+                    broker,
+                    broker_epoch: image.broker(broker)?.unfenced_epoch,
+                    was_outranked: matches!(self.cause, Cause::Outranked { .. }),
+                    hidden_in: Vec::new(),
+                },
+                false => self.before.last_in_sync_or_hidden(broker)?.clone(),
+            };
+            match self.cause {
+                _ if self.after.isr.contains(&broker) => Some(known),
+                Cause::Loss(id) if id == broker && may_be_hidden(id) => known.without_log(image.broker(id)?),
+                Cause::Loss(id) | Cause::Rebuild(id) if id == broker => None,
+                Cause::VolumeReturned(id, directory) if id == broker => known.with_log_in(image.broker(id)?, directory),
+                _ => Some(known),
+            }
         };
-        let mut entries = Vec::from_iter(self.after.last_known_elr.iter().filter(|id| !has_lost(**id)).filter_map(entry));
+        let mut entries = Vec::from_iter(self.after.last_known_elr.iter().filter_map(entry));
         entries.sort_unstable_by_key(|known| known.broker);
         self.after.last_in_sync = entries;
     }
@@ -442,9 +456,9 @@ fn difference(topic: TopicId, index: PartitionIndex, before: &PartitionImage, af
         removing_replicas: changed(&before.removing_replicas, &after.removing_replicas),
         eligible_leader_replicas: changed(&before.elr, &after.elr),
         last_known_elr: changed(&before.last_known_elr, &after.last_known_elr),
-        last_in_sync: last_in_sync::to_records(&Vec::from_iter(new_last_in_sync.copied())),
+        last_in_sync: last_in_sync::to_records(&Vec::from_iter(new_last_in_sync.cloned())),
         removed_last_in_sync: old_last_in_sync
-            .filter(|id| after.last_in_sync_of(*id).is_none())
+            .filter(|id| after.last_in_sync_or_hidden(*id).is_none())
             .map(|id| id.0)
             .collect(),
         leader_recovery_state: if before.recovering == after.recovering {

@@ -28,7 +28,7 @@ pub fn reliance(image: &ClusterImage, partition: &PartitionImage, broker: Broker
     // Even a sole replica starts empty only after an unclean election.
     let is_sole = partition.replicas == [broker] && (!is_missing || mutant_is(Mutant::MissingLogElected));
     // Such a replica must report its loss before it copies records, or a partial copy would pass for the log that was in sync.
-    let was_complete = partition.last_in_sync_of(broker).is_some() && !partition.needs_log_comparison();
+    let was_complete = partition.expected_log_of(image, broker).is_some() && !partition.needs_log_comparison();
     if is_sole || is_elected_despite_loss {
         Reliance::Best
     } else if partition.counts_as_complete(broker) || was_complete {
@@ -64,6 +64,8 @@ impl Controller {
         for report in reports {
             state.unclean_recovery.on_report(broker.id, broker.epoch, report);
             raise_epoch_to_log(draft, broker.id, report);
+            let found = self.on_returned_volume(draft, broker, report);
+            draft.extend(found.map(Into::into));
             let record = match report.condition {
                 INTACT if report.is_durable && !damaged.contains_key(&key(report)) => self.on_durable_mark(draft, broker, report),
                 INTACT => None,
@@ -76,6 +78,17 @@ impl Controller {
         if broker.is_active() && earlier.iter().any(is_opened) {
             self.elect(draft);
         }
+    }
+
+    /// Notes whether a volume that returns has the log that was missing. Otherwise a partial copy could get there later, and pass for it.
+    fn on_returned_volume(&self, draft: &Draft, broker: &BrokerImage, report: &ReplicaReport) -> Option<PartitionChangeRecord> {
+        let topic = draft.image().topic_by_id(key(report).0)?;
+        let partition = topic.partitions.get(&key(report).1)?;
+        if !partition.last_in_sync_or_hidden(broker.id)?.may_have_returned(broker) || report.directory_id.is_nil() {
+            return None;
+        }
+        let cause = Cause::VolumeReturned(broker.id, (!report.is_missing).then_some(report.directory_id));
+        PartitionChange::new(key(report), partition, self.rules(draft, &topic.name), cause).record()
     }
 
     /// Makes a replica eligible again if it has the log with which it was in sync. Nothing has been committed since.

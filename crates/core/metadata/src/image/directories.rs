@@ -34,13 +34,18 @@ impl DirectoryHistory {
         self
     }
 
+    /// The directories with which the broker has registered in `epoch`.
+    pub(crate) fn used_in(&self, epoch: i64) -> impl Iterator<Item = Uuid> {
+        let is_in_epoch = move |known: &&DirectoryUse| (known.first_broker_epoch..=known.last_broker_epoch).contains(&epoch);
+        self.0.iter().filter(is_in_epoch).map(|known| known.id)
+    }
+
     /// Whether the broker had this directory before `epoch`, and ran without it in that epoch.
     /// A directory that is new since then does not count: an operator has moved any logs in it there.
     pub fn was_absent(&self, id: Uuid, epoch: i64) -> bool {
-        let is_in_epoch = |known: &&DirectoryUse| (known.first_broker_epoch..=known.last_broker_epoch).contains(&epoch);
-        let mut in_epoch = self.0.iter().filter(is_in_epoch).peekable();
+        let mut in_epoch = self.used_in(epoch).peekable();
         let was_used_before = self.0.iter().any(|known| known.id == id && known.last_broker_epoch < epoch);
-        was_used_before && in_epoch.peek().is_some() && in_epoch.all(|known| known.id != id && known.id != UNOPENED_DIRECTORY)
+        was_used_before && in_epoch.peek().is_some() && in_epoch.all(|used| used != id && used != UNOPENED_DIRECTORY)
     }
 }
 
@@ -48,7 +53,7 @@ impl DirectoryHistory {
 /// take one of its logs for a later one, or another restart would make an old copy look up to date.
 pub fn may_store_epoch(image: &ClusterImage, broker: BrokerId, stored: i64) -> bool {
     let partitions = image.topics().iter().flat_map(|topic| topic.partitions.values());
-    let mut last_in_sync = partitions.filter_map(|partition| partition.last_in_sync_of(broker));
+    let mut last_in_sync = partitions.filter_map(|partition| partition.expected_log_of(image, broker));
     last_in_sync.all(|known| known.broker_epoch <= stored) || mutant_is(Mutant::OldCopyForgotten)
 }
 

@@ -4,18 +4,48 @@
 //! for a while. Unclean recovery trusts only the log that was in sync.
 
 use dohle_protocol::id::BrokerId;
+use uuid::Uuid;
 
+use super::brokers::BrokerImage;
 use crate::record::{LastInSyncReplica, PartitionChangeRecord};
 
 /// A replica that had all committed records when its broker crashed, when it resigned for a longer log, or when it lost its log as the
 /// last ISR member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LastInSync {
     pub broker: BrokerId,
     /// The broker epoch in which the replica was last in the ISR or ELR.
     pub broker_epoch: i64,
     /// Whether it has resigned for a longer log. Its disk may have lost synced records, so its durable mark proves nothing.
     pub was_outranked: bool,
+    /// Unless this is empty, the log has been missing, and the entry counts for nothing until it is found in one of these directories.
+    /// The broker had them while it was in sync, and has been without them ever since it began a new log.
+    pub hidden_in: Vec<Uuid>,
+}
+
+impl LastInSync {
+    /// The entry once the log is in none of the broker's present directories. `None` if no absent one can have it.
+    pub(crate) fn without_log(mut self, broker: &BrokerImage) -> Option<LastInSync> {
+        if self.hidden_in.is_empty() {
+            self.hidden_in = broker.directories.used_in(self.broker_epoch).collect();
+        }
+        self.hidden_in.retain(|id| broker.directories.was_absent(*id, broker.epoch));
+        (!self.hidden_in.is_empty()).then_some(self)
+    }
+
+    /// The entry once the broker has shown in which directory its log is, or that it has none.
+    pub(crate) fn with_log_in(mut self, broker: &BrokerImage, directory: Option<Uuid>) -> Option<LastInSync> {
+        if !directory.is_some_and(|id| self.hidden_in.contains(&id)) {
+            return self.without_log(broker);
+        }
+        self.hidden_in.clear();
+        Some(self)
+    }
+
+    /// Whether the broker has a directory again in which the log may be hidden.
+    pub(crate) fn may_have_returned(&self, broker: &BrokerImage) -> bool {
+        self.hidden_in.iter().any(|id| !broker.directories.was_absent(*id, broker.epoch))
+    }
 }
 
 pub(super) fn from_records(records: &[LastInSyncReplica]) -> Vec<LastInSync> {
@@ -23,6 +53,7 @@ pub(super) fn from_records(records: &[LastInSyncReplica]) -> Vec<LastInSync> {
         broker: BrokerId(record.broker_id),
         broker_epoch: record.broker_epoch,
         was_outranked: record.was_outranked,
+        hidden_in: record.hidden_in.clone(),
     };
     records.iter().map(from_record).collect()
 }
@@ -40,6 +71,7 @@ pub(crate) fn to_records(replicas: &[LastInSync]) -> Vec<LastInSyncReplica> {
         broker_id: replica.broker.0,
         broker_epoch: replica.broker_epoch,
         was_outranked: replica.was_outranked,
+        hidden_in: replica.hidden_in.clone(),
         ..LastInSyncReplica::default()
     };
     replicas.iter().map(to_record).collect()

@@ -311,7 +311,7 @@ impl PartitionImage {
 
     /// Whether the controller needs a report of this replica's log: to compare it, or to make the replica eligible again.
     pub fn awaits_report_of(&self, replica: BrokerId) -> bool {
-        self.replicas.contains(&replica) && (self.is_in_unclean_recovery() || self.last_in_sync_of(replica).is_some())
+        self.replicas.contains(&replica) && (self.is_in_unclean_recovery() || self.last_in_sync_or_hidden(replica).is_some())
     }
 
     /// Whether the leader must have the ELR and the last known ELR cleared before it commits.
@@ -362,8 +362,20 @@ impl PartitionImage {
         self.replicas.iter().filter(|id| self.was_in_sync(**id)).count() < 2
     }
 
+    /// `None` while the log with which the replica was in sync is missing.
     pub fn last_in_sync_of(&self, replica: BrokerId) -> Option<&LastInSync> {
+        self.last_in_sync_or_hidden(replica).filter(|known| known.hidden_in.is_empty())
+    }
+
+    pub fn last_in_sync_or_hidden(&self, replica: BrokerId) -> Option<&LastInSync> {
         self.last_in_sync.iter().find(|known| known.broker == replica)
+    }
+
+    /// Like [`PartitionImage::last_in_sync_of`], but also if the volume of a missing log may have returned.
+    pub(crate) fn expected_log_of(&self, image: &ClusterImage, replica: BrokerId) -> Option<&LastInSync> {
+        let may_have_returned = |known: &LastInSync| image.broker(replica).is_some_and(|broker| known.may_have_returned(broker));
+        self.last_in_sync_or_hidden(replica)
+            .filter(|known| known.hidden_in.is_empty() || may_have_returned(known))
     }
 
     /// Whether the broker's log is older than the one with which it was in sync: its directory was absent then, or is a copy from the

@@ -317,6 +317,7 @@ fn the_log_bounds_of_0_7_0_are_read_and_ignored() {
         let bounds = [&[2][..], AN_ID.as_bytes(), &[0; 4], &last_epoch, &end_offset, &[0]].concat();
         let last_in_sync = |broker_id| LastInSyncReplica {
             was_outranked: false,
+            hidden_in: Vec::new(),
             broker_id,
             broker_epoch: 2,
             unknown_tagged_fields: tagged(&[(0, &last_epoch), (1, &end_offset), (2, &[1])]),

@@ -59,6 +59,9 @@ pub struct LastInSyncReplica {
     // Releases before 0.8.0 wrote the tags 0 to 2, so they must not be used again.
     #[field(tag = 3)]
     pub was_outranked: bool,
+    /// Since level 8.
+    #[field(tag = 4)]
+    pub hidden_in: Vec<Uuid>,
     pub unknown_tagged_fields: TaggedFields,
 }
 

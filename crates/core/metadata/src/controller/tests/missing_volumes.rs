@@ -51,6 +51,62 @@ fn a_partial_copy_does_not_pass_for_the_log_that_was_in_sync() {
 }
 
 #[test]
+fn a_log_that_was_missing_counts_again_only_on_a_volume_that_has_been_absent_since() {
+    // A run of broker 2: its directories, and the one with a log. It was in sync with the directories 1 and 2.
+    type Run = (&'static [u128], Option<u128>);
+    let cases: [(&[Run], i32); 8] = [
+        (&[(&[1, 3], None), (&[1, 2], Some(2))], 2),
+        (&[(&[1, 3], None), (&[1, 3], Some(1)), (&[1, 4], None), (&[1, 2], Some(2))], 2),
+        (&[(&[3, 4], None), (&[1, 4], None), (&[1, 2], Some(2))], 2),
+        (&[(&[1, 3], None), (&[1, 3], Some(3))], -1),
+        (&[(&[1, 3], None), (&[1, 2], Some(1))], -1),
+        (&[(&[1, 3], None), (&[1, 2], Some(1)), (&[1, 2], Some(2))], -1),
+        (&[(&[1, 3], None), (&[1, 2], None), (&[1, 2], Some(2))], -1),
+        (&[(&[1, 3], None), (&[4, 3], None), (&[1, 3], Some(1))], -1),
+    ];
+    for (runs, leader) in cases {
+        let mut cluster = two_replicas("2");
+        let start = |cluster: &mut Cluster, directories: &[u128]| {
+            let epoch = kill(cluster, 2);
+            let request = BrokerRegistrationRequest {
+                log_dirs: directories.iter().copied().map(Uuid::from_u128).collect(),
+                ..registration(2, epoch as u128)
+            };
+            cluster.register_with(request).unwrap()
+        };
+        let report = |cluster: &mut Cluster, directory: u128, is_missing: bool| {
+            let report = ReplicaReport {
+                condition: if is_missing { CUT_SHORT } else { INTACT },
+                log_end: if is_missing { 0 } else { 5 },
+                is_missing,
+                directory_id: Uuid::from_u128(directory),
+                ..Default::default()
+            };
+            beat_with_report(cluster, 2, report);
+        };
+        let role = |cluster: &Cluster| reliance(&cluster.image, cluster.partition("t"), BrokerId(2), false);
+        start(&mut cluster, &[1, 2]);
+        cluster.alive(2);
+        propose(&mut cluster, &[1, 2]).unwrap();
+        for (directories, log) in runs {
+            let was_expected = cluster.partition("t").last_in_sync_or_hidden(BrokerId(2)).is_some();
+            start(&mut cluster, directories);
+            if was_expected && directories.contains(&2) {
+                assert_eq!(role(&cluster), Reliance::Trusted, "a loss has to be reported first: {runs:?}");
+            }
+            report(&mut cluster, log.unwrap_or(directories[1]), log.is_none());
+            assert!(log.is_some() || role(&cluster) == Reliance::Spare, "it copies the log: {runs:?}");
+            cluster.image = ClusterImage::from_records(&cluster.image.to_records());
+        }
+        kill(&mut cluster, 1);
+        cluster.register(1, 901).unwrap();
+        report_missing(&mut cluster, 1);
+        report(&mut cluster, runs[runs.len() - 1].1.unwrap(), false);
+        assert_eq!(cluster.led("t").0, leader, "{runs:?}");
+    }
+}
+
+#[test]
 fn a_new_disk_needs_no_command_if_its_broker_cannot_have_committed_alone() {
     for (has_released, leader) in [(false, 1), (true, -1)] {
         let mut cluster = two_replicas("1");
