@@ -339,7 +339,7 @@ impl Fetcher {
                 let Some(mut fetched) = self.partitions.remove(&key) else {
                     continue;
                 };
-                match fetched.apply(&data, asked_ms, &self.replication).await {
+                match fetched.apply(&self.link, &data, asked_ms, &self.replication).await {
                     Ok(appended) => {
                         bytes += appended;
                         self.keep(fetched);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 use dohle_metadata::record::MirrorTopicRecord;
-use dohle_mirror::copy::{self, Failure, Position};
-use dohle_mirror::{PartitionKey, Progress};
+use dohle_mirror::copy::{Failure, Position};
+use dohle_mirror::{OpenTransaction, PartitionKey, Progress};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::alter_mirror::MirrorPartition;
@@ -174,22 +174,18 @@ impl Partition {
         state.revoke();
     }
 
-    /// Whether records behind a gap may be appended now. If the logs have to be compared, that is stored first.
-    pub(crate) fn admit_gap(&self, gap: Offset) -> Result<bool, Failure> {
+    /// Admits the records behind a gap, and returns the open transactions whose markers may have expired in it. If tombstones may have, the
+    /// logs have to be compared. It returns `None` until that is stored.
+    pub(crate) fn admit_gap(&self) -> Option<Vec<OpenTransaction>> {
         let inspected = self.replica.inspect(|log| {
-            let open = log.producers().open_transactions().map(|txn| txn.last_seen_ms);
-            (log.config().delete_retention_ms, open.min())
+            (
+                log.config().delete_retention_ms,
+                Vec::from_iter(log.producers().open_transactions()),
+            )
         });
-        let Ok((retention_ms, oldest_open_ms)) = inspected else {
-            return Ok(false);
-        };
+        let (retention_ms, open) = inspected.ok()?;
         let mut state = self.state.lock();
         let now_ms = clock::now_ms();
-        // The retention of a marker begins only when the source has removed the batches of its transaction.
-        let is_marker_at_risk = oldest_open_ms.is_some_and(|seen_ms| {
-            state.appends_since_ms.is_none_or(|since_ms| seen_ms < since_ms)
-                || now_ms - seen_ms >= retention_ms.max(limits::CONTACT_VALID_MS)
-        });
         let synced_ms = state
             .progress
             .synced_ms()
@@ -197,11 +193,23 @@ impl Partition {
             .max(self.topic.created_ms);
         // Before a failback, this log has been behind for an unknown time.
         let is_failback = state.stored.rewind_offset >= 0 && synced_ms == self.topic.created_ms;
-        if !copy::on_gap(gap, now_ms - synced_ms, retention_ms, is_marker_at_risk)? && !is_failback {
-            return Ok(true);
+        if now_ms - synced_ms < retention_ms && !is_failback {
+            return Some(Vec::new());
         }
         state.late_gaps += 1;
-        Ok(std::mem::replace(&mut state.wanted.needs_comparison, true) && state.stored.needs_comparison)
+        let is_stored = std::mem::replace(&mut state.wanted.needs_comparison, true) && state.stored.needs_comparison;
+        // The retention of a marker begins only when the source has removed the batches of its transaction.
+        let at_risk = open.into_iter().filter(|txn| {
+            state.appends_since_ms.is_none_or(|since_ms| txn.last_seen_ms < since_ms)
+                || now_ms - txn.last_seen_ms >= retention_ms.max(limits::CONTACT_VALID_MS)
+        });
+        let at_risk = at_risk.map(|txn| OpenTransaction {
+            producer_id: txn.producer_id,
+            epoch: txn.epoch,
+            coordinator_epoch: txn.coordinator_epoch,
+            first_offset: txn.first_offset,
+        });
+        is_stored.then(|| at_risk.collect())
     }
 
     /// The comparison waits until the partition has caught up, so that one covers all gaps.

@@ -222,13 +222,3 @@ pub fn on_out_of_range(position: Position, start: Offset, end: Offset, skips_hol
         )))
     }
 }
-
-/// Whether the logs have to be compared because of a gap. The source keeps tombstones and markers for `delete_retention_ms`, and the partition
-/// has been behind it for `behind_ms`.
-pub fn on_gap(gap: Offset, behind_ms: i64, delete_retention_ms: i64, has_open_transactions: bool) -> Result<bool, Failure> {
-    match behind_ms >= delete_retention_ms {
-        // The producer's next marker could commit records that were aborted.
-        true if has_open_transactions => Err(Failure::MarkerExpired(gap)),
-        is_late => Ok(is_late),
-    }
-}

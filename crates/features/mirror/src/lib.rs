@@ -9,6 +9,7 @@ pub mod completeness;
 pub mod copy;
 mod findings;
 mod limits;
+mod markers;
 mod outcomes;
 mod progress;
 pub mod promotion;
@@ -18,6 +19,7 @@ pub mod summary;
 
 pub use comparison::{Comparison, Difference};
 pub use findings::{Findings, FindingsError, Risk};
+pub use markers::{Doubts, OpenTransaction};
 pub use outcomes::{Outcome, Outcomes, ReadBatch};
 pub use progress::Progress;
 pub use selection::{Filter, FilterError, Selection};

@@ -2,7 +2,7 @@
 
 use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::{self, RecordBatch};
-use dohle_protocol::builder::RecordBatchBuilder;
+use dohle_protocol::builder::{self, RecordBatchBuilder};
 use dohle_protocol::control_record::EndTxnMarker;
 use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use dohle_protocol::messages::fetch::{FetchPartition, FetchResponse, PartitionData};
@@ -10,10 +10,10 @@ use dohle_protocol::messages::mirror::{PartitionStatus, TopicStatus};
 use proptest::prelude::{any, prop, prop_assert, prop_assert_eq, proptest};
 use uuid::Uuid;
 
-use crate::copy::{Failure, Position, Rejection, on_gap, on_last_batch, on_out_of_range, on_records, position_after};
+use crate::copy::{Failure, Position, Rejection, on_last_batch, on_out_of_range, on_records, position_after};
 use crate::promotion::{Obstacles, Offsets};
 use crate::summary::Summary;
-use crate::{Comparison, Difference, FetchSession, Outcome, Outcomes, Progress};
+use crate::{Comparison, Difference, Doubts, FetchSession, OpenTransaction, Outcome, Outcomes, Progress};
 
 const AT_10: Position = Position {
     start: Offset(0),
@@ -121,11 +121,68 @@ fn a_hole_is_named_unless_it_may_be_skipped() {
     assert_eq!([skip(false), skip(true)], [failed(Failure::Hole { first, last }), Ok(Offset(25))]);
 }
 
+/// Each word is a batch: its kind, its producer, and its offset. `d1@4` has data, `c` commits, `a` aborts, `e` is an emptied marker, and `g` a gap.
+fn transactional_batches(text: &str) -> Vec<RecordBatch> {
+    let parse = |word: &str| {
+        let (producer, offset) = word[1..].split_once('@').unwrap();
+        let (producer, offset) = (ProducerId(producer.parse().unwrap()), offset.parse().unwrap());
+        let (kind, epoch) = (&word[..1], LeaderEpoch(3));
+        let data = RecordBatchBuilder::new()
+            .leader_epoch(epoch)
+            .producer(producer, ProducerEpoch(0), 0);
+        let marker = EndTxnMarker {
+            committed: kind != "a",
+            coordinator_epoch: 0,
+        };
+        let marker = marker.to_batch(1, producer, ProducerEpoch(0), epoch);
+        let mut bytes = match kind {
+            "d" => build(data.transactional(), 0, "k=v").bytes,
+            "e" => builder::emptied(&RecordBatch::parse(&marker).unwrap().header),
+            "g" => RecordBatchBuilder::new().build_gap(Offset(0)..Offset(1), 1),
+            _ => marker,
+        }
+        .to_vec();
+        batch::patch_base_offset(&mut bytes, Offset(offset));
+        RecordBatch::parse(&bytes.into()).unwrap()
+    };
+    text.split_whitespace().map(parse).collect()
+}
+
 #[test]
-fn a_gap_after_the_delete_retention_needs_a_comparison_and_fails_an_open_transaction() {
-    assert_eq!(on_gap(Offset(5), 999, 1000, true), Ok(false));
-    assert_eq!(on_gap(Offset(5), 1000, 1000, false), Ok(true));
-    assert_eq!(on_gap(Offset(5), 1000, 1000, true), Err(Failure::MarkerExpired(Offset(5))));
+fn an_open_transaction_is_aborted_only_if_the_source_has_compacted_it_away_and_may_have_lost_its_marker() {
+    let expired = |offset| Err(Failure::MarkerExpired(Offset(offset)));
+    // The copy ends at offset 10, with transactions of the producers 1 and 2 that are open since offset 5.
+    let cases = [
+        (0, "d1@5 d2@6", "c1@20 c2@21", Ok("c1@20 c2@21")),
+        (0, "", "c1@10 d2@11 d3@20", Ok("c1@10 d2@11 d3@20")),
+        (0, "", "d3@10", Ok("d3@10")),
+        (0, "d1@3 c1@4 d2@6", "d1@20 c1@21", Ok("a1@19 d1@20 c1@21")),
+        (0, "", "d3@10 c1@13 d2@20", Ok("d3@10 a1@11 a2@12 c1@13 d2@20")),
+        (0, "", "e1@10 d1@11 c1@13", Ok("a1@10 d1@11 a2@12 c1@13")),
+        (0, "", "e2@10 d2@11", Ok("a2@10 d2@11")),
+        (6, "d1@6 d2@7", "c1@20", Ok("c1@20")),
+        // There is room for only one marker, or the records may have been neither aborted nor superseded.
+        (0, "", "d3@10 c1@12 c2@13", expired(11)),
+        (6, "d2@7", "c1@20", expired(10)),
+        (0, "g0@5 d2@7", "c1@20", expired(10)),
+    ];
+    let bytes_of = |text| Vec::from_iter(transactional_batches(text).iter().flat_map(|it| it.bytes.to_vec()));
+    for (source_start, copied, fetched, expected) in cases {
+        let open = [1, 2].map(|id| OpenTransaction {
+            producer_id: ProducerId(id),
+            epoch: ProducerEpoch(0),
+            coordinator_epoch: -1,
+            first_offset: Offset(5),
+        });
+        let mut pieces = on_records(AT_10, &response(&[&bytes_of(fetched)])).unwrap().pieces;
+        let mut doubts = Doubts::new(open.into(), &pieces, Offset(source_start));
+        for batch in [copied, fetched].into_iter().flat_map(transactional_batches) {
+            doubts.on_source_batch(&batch.header);
+        }
+        let appended = doubts.abort(&mut pieces);
+        let appended = appended.map(|_| Vec::from_iter(pieces.iter().flat_map(|(_, bytes)| bytes.to_vec())));
+        assert_eq!(appended, expected.map(bytes_of), "{copied} | {fetched}");
+    }
 }
 
 /// Neither side shows the outcomes of its transactions.

@@ -2,6 +2,7 @@
 
 mod completeness;
 mod drills;
+mod expired_markers;
 mod last_sync;
 mod obstacles;
 mod other_features;

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use dohle_mirror::FetchSession;
+use bytes::Bytes;
 use dohle_mirror::copy::{self, Position, Rejection};
+use dohle_mirror::{Doubts, FetchSession};
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::fetch::{FetchPartition, PartitionData};
@@ -12,8 +13,9 @@ use dohle_replication_runtime::ProduceWait;
 use dohle_service::clock;
 use dohle_storage::ReadRequest;
 
-use crate::limits;
+use crate::link::Link;
 use crate::partition::{Lease, Partition, local_error};
+use crate::{limits, verify};
 
 /// What the next fetch of a partition is for.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -158,8 +160,32 @@ impl Fetched {
         Ok(self.phase == Phase::Copying && has_offsets && data.high_watermark == self.position.end.0)
     }
 
+    /// Prepares the `pieces` from a gap on. The log ends at `end`, and the source's begins at `source_start`.
+    async fn pass_gap(&self, link: &Link, end: Offset, source_start: Offset, pieces: &mut [(Offset, Bytes)]) -> Result<(), Rejection> {
+        let partition = &self.lease.partition;
+        let Some(at_risk) = partition.admit_gap() else {
+            return Err(retry("the source has compacted records that were not copied yet"));
+        };
+        let mut doubts = Doubts::new(at_risk, pieces, source_start);
+        let source = link.source().await.map_err(retry)?;
+        let cleared = verify::clear_doubts(source, self.lease.route, partition, end, &mut doubts).await;
+        cleared.map_err(retry)?;
+        let count = doubts.abort(pieces).map_err(Rejection::Fail)?;
+        if count > 0 {
+            let mirror = &partition.topic.mirror;
+            tracing::info!("mirror {mirror}: {partition} aborts open transactions that the source has compacted away: {count}");
+        }
+        Ok(())
+    }
+
     /// Returns the bytes that were appended.
-    pub(super) async fn apply(&mut self, data: &PartitionData, asked_ms: i64, replication: &Arc<ProduceWait>) -> Result<usize, Rejection> {
+    pub(super) async fn apply(
+        &mut self,
+        link: &Link,
+        data: &PartitionData,
+        asked_ms: i64,
+        replication: &Arc<ProduceWait>,
+    ) -> Result<usize, Rejection> {
         let partition = Arc::clone(&self.lease.partition);
         let mut append = copy::Append::default();
         if self.phase != Phase::Copying {
@@ -179,10 +205,13 @@ impl Fetched {
             return Err(retry("the lease is revoked"));
         }
         let mut bytes = 0;
-        for (end, records) in append.pieces {
-            if append.gap == Some(end) && !partition.admit_gap(end).map_err(Rejection::Fail)? {
-                return Err(retry("the source has compacted records that were not copied yet"));
+        for index in 0..append.pieces.len() {
+            let end = append.pieces[index].0;
+            if append.gap == Some(end) {
+                self.pass_gap(link, end, Offset(data.log_start_offset), &mut append.pieces[index..])
+                    .await?;
             }
+            let records = std::mem::take(&mut append.pieces[index].1);
             partition.state.lock().appends_since_ms.get_or_insert(asked_ms);
             if bytes > 0 {
                 tokio::task::yield_now().await;
