@@ -5,8 +5,8 @@
 //! a group has a task beside that, in [`group`]; partitions are taken and given up in `poll` ([`rebalancing`], or with `group.protocol=consumer`
 //! [`reconciling`]).
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,7 +19,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;
-use crate::cluster_metadata::TopicPartition;
+use crate::cluster_metadata::{ClusterMetadata, TopicPartition};
 use crate::config::ConsumerConfig;
 use crate::error::ClientError;
 
@@ -33,6 +33,7 @@ mod group;
 mod listener;
 mod offsets;
 mod positions;
+mod prefetched;
 mod progress;
 mod rebalancing;
 mod reconciling;
@@ -48,11 +49,11 @@ pub use listener::RebalanceListener;
 pub use offsets::{GroupMetadata, OffsetAndMetadata, Offsets};
 pub use topic_ids::TopicIdentity;
 
-use fetched::Fetched;
 use fetching::{CompletedFetch, NodeFetch};
 use group::Group;
 use listener::NoOpListener;
 use positions::Lookup;
+use prefetched::Prefetched;
 use progress::Progress;
 use topic_ids::KnownTopic;
 use truncation::Validation;
@@ -127,6 +128,8 @@ pub struct Consumer {
     listener: Box<dyn RebalanceListener>,
     partitions: BTreeMap<TopicPartition, Progress>,
     topics: BTreeMap<Arc<str>, KnownTopic>,
+    /// The metadata with which `topics` was last compared.
+    followed_metadata: Weak<ClusterMetadata>,
     avoids_skipping: bool,
     /// The partition counts of the topics that `latest` may skip; `None` for all topics.
     latest_limit: Option<BTreeMap<Arc<str>, usize>>,
@@ -138,7 +141,10 @@ pub struct Consumer {
     validations: JoinSet<Validation>,
     sessions: BTreeMap<i32, NodeFetch>,
     in_flight: FuturesUnordered<BoxFuture<'static, CompletedFetch>>,
-    fetched: VecDeque<Fetched>,
+    fetched: Prefetched,
+    /// See [`Consumer::replan`].
+    may_need_lookups: bool,
+    may_need_fetches: bool,
     limits: Option<FetchLimits>,
     is_fetch_requested: bool,
     /// At most one, which goes on when `poll` is given up.
@@ -162,6 +168,7 @@ impl Consumer {
             listener: Box::new(NoOpListener),
             partitions: BTreeMap::new(),
             topics: BTreeMap::new(),
+            followed_metadata: Weak::new(),
             avoids_skipping: false,
             latest_limit: None,
             needs_rebalance: false,
@@ -170,7 +177,9 @@ impl Consumer {
             validations: JoinSet::new(),
             sessions: BTreeMap::new(),
             in_flight: FuturesUnordered::new(),
-            fetched: VecDeque::new(),
+            fetched: Prefetched::default(),
+            may_need_lookups: false,
+            may_need_fetches: false,
             limits: None,
             is_fetch_requested: false,
             refreshing: FuturesUnordered::new(),
@@ -223,7 +232,7 @@ impl Consumer {
         self.in_flight.clear();
         self.lookups = JoinSet::new();
         self.validations = JoinSet::new();
-        self.fetched.clear();
+        self.fetched = Prefetched::default();
     }
 
     /// Like `assign`, but partitions that are already assigned keep their positions.
@@ -231,10 +240,11 @@ impl Consumer {
         let starts = BTreeMap::from_iter(partitions);
         self.auto_commit_unassigned(&starts);
         self.partitions.retain(|tp, _| starts.contains_key(tp));
-        self.fetched.retain(|fetched| starts.contains_key(fetched.partition()));
+        self.fetched.retain(|tp| starts.contains_key(tp));
         for (tp, start) in starts {
             self.partitions.entry(tp).or_insert_with(|| Progress::new(start));
         }
+        self.replan();
     }
 
     /// The currently assigned partitions.
@@ -245,10 +255,13 @@ impl Consumer {
     /// Moves the position of a partition, regardless of what has been consumed or committed.
     pub fn seek(&mut self, partition: &TopicPartition, start: StartAt) -> Result<(), ConsumeError> {
         let progress = self.progress_mut(partition)?;
-        let position = progress.last_position();
+        let (position, has_fetched) = (progress.last_position(), progress.fetched > 0);
         progress.restart(start);
         progress.instead_of_latest = position;
-        self.fetched.retain(|fetched| fetched.partition() != partition);
+        if has_fetched {
+            self.fetched.retain(|tp| tp != partition);
+        }
+        self.replan();
         Ok(())
     }
 
@@ -270,7 +283,10 @@ impl Consumer {
 
     pub fn resume(&mut self, partitions: &[TopicPartition]) -> Result<(), ConsumeError> {
         partitions.iter().try_for_each(|partition| {
-            self.progress_mut(partition)?.paused = false;
+            if std::mem::take(&mut self.progress_mut(partition)?.paused) {
+                self.fetched.resume(partition);
+                self.replan();
+            }
             Ok(())
         })
     }
@@ -326,20 +342,18 @@ impl Consumer {
             while let Some(validation) = self.validations.try_join_next() {
                 self.take_validation(validation)?;
             }
-            self.start_lookups();
-            if self.may_fetch() {
-                self.start_fetches();
+            let is_drained = self.fetched.is_drained();
+            if is_drained {
+                self.replan();
             }
-            if !self.is_giving_up() {
-                let buffered = self.fetched.len();
+            self.start_requests();
+            if !is_drained && !self.is_giving_up() {
                 let records = self.take_records()?;
                 if !records.is_empty() {
                     return Ok(records);
                 }
-                if self.fetched.len() < buffered {
-                    // A partition may have waited for that.
-                    continue;
-                }
+                // A partition may have waited until the rest was drained.
+                continue;
             }
             if std::mem::replace(&mut has_waited, true) && self.fetches_on_request() {
                 return Ok(Vec::new());
@@ -347,6 +361,7 @@ impl Consumer {
             // Partitions that wait for their back-off need a look even if no answer comes.
             let retry = self.partitions.values().filter_map(|progress| progress.not_before).min();
             let wake = [retry, self.auto_commit_at()].into_iter().flatten().fold(deadline, Instant::min);
+            self.replan();
             tokio::select! {
                 Some(completed) = self.in_flight.next() => {
                     self.on_fetch_completed(completed)?;
@@ -366,6 +381,22 @@ impl Consumer {
                     }
                 }
             }
+        }
+    }
+
+    /// Makes `poll` look through all partitions for requests to start. It does so anyway before and after it waits, but not for each
+    /// handful of prefetched records.
+    fn replan(&mut self) {
+        (self.may_need_lookups, self.may_need_fetches) = (true, true);
+    }
+
+    fn start_requests(&mut self) {
+        if std::mem::take(&mut self.may_need_lookups) {
+            self.start_lookups();
+        }
+        if std::mem::take(&mut self.is_fetch_requested) || self.may_need_fetches && self.may_prefetch() {
+            self.may_need_fetches = false;
+            self.start_fetches();
         }
     }
 

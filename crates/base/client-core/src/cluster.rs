@@ -283,9 +283,7 @@ impl Cluster {
     /// Takes up what a node says of a leader; `false` if that is no news.
     #[doc(hidden)]
     pub fn learn_leader(&self, partition: &TopicPartition, leader: i32, epoch: i32, nodes: &[Broker]) -> bool {
-        let mut metadata = self.metadata.write();
-        let newer = metadata.with_leader(partition, leader, epoch, nodes);
-        newer.map(|newer| *metadata = Arc::new(newer)).is_some()
+        self.metadata.write().learn_leader(partition, leader, epoch, nodes)
     }
 
     /// Returns the leader of the partition, from the cache or after a metadata refresh.
@@ -467,7 +465,7 @@ fn metadata_request(topics: Topics<'_>, version: i16) -> MetadataRequest {
 fn no_leader(metadata: &ClusterMetadata, partition: &TopicPartition) -> ClientError {
     let code = match metadata.topics.get(&partition.topic) {
         Some(topic) if topic.error != ErrorCode::None => topic.error,
-        Some(topic) if topic.partitions.iter().any(|p| p.index == partition.partition) => ErrorCode::LeaderNotAvailable,
+        Some(topic) if topic.partition(partition.partition).is_some() => ErrorCode::LeaderNotAvailable,
         _ => ErrorCode::UnknownTopicOrPartition,
     };
     ClientError::refused(code.code(), None)

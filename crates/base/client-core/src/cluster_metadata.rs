@@ -1,6 +1,6 @@
 //! An immutable snapshot of cluster metadata: brokers, topics and leaders. [`Cluster`](crate::cluster::Cluster) keeps the newest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -38,13 +38,24 @@ pub struct Topic {
 }
 
 impl Topic {
+    pub fn partition(&self, index: i32) -> Option<&Partition> {
+        Some(&self.partitions[self.position_of(index)?])
+    }
+
+    fn position_of(&self, index: i32) -> Option<usize> {
+        // Brokers list partitions without gaps, so the search is only a fallback.
+        let usual = usize::try_from(index).ok();
+        let usual = usual.filter(|at| self.partitions.get(*at).is_some_and(|partition| partition.index == index));
+        usual.or_else(|| self.partitions.binary_search_by_key(&index, |partition| partition.index).ok())
+    }
+
     /// A broker may lag behind the one that was asked before, and tell of leaders that are none any more.
     fn keep_newer_leaders(&mut self, known: &Topic) {
         if self.id.is_nil() || self.id != known.id {
             return;
         }
         for partition in &mut self.partitions {
-            let known = known.partitions.iter().find(|known| known.index == partition.index);
+            let known = known.partition(partition.index);
             if let Some(newer) = known.filter(|known| known.leader_epoch > partition.leader_epoch) {
                 *partition = newer.clone();
             }
@@ -121,18 +132,19 @@ impl ClusterMetadata {
         }
     }
 
-    /// With what a node says of a leader, which need not be news: then there is nothing (KIP-951).
-    pub(crate) fn with_leader(&self, partition: &TopicPartition, leader: i32, epoch: i32, nodes: &[Broker]) -> Option<ClusterMetadata> {
-        let mut newer = self.clone();
+    /// Takes up what a node says of a leader, and returns whether that is news (KIP-951). Copies the snapshot only if it is shared.
+    pub(crate) fn learn_leader(self: &mut Arc<Self>, partition: &TopicPartition, leader: i32, epoch: i32, nodes: &[Broker]) -> bool {
+        let is_reachable = self.brokers.contains_key(&leader) || nodes.iter().any(|node| node.id == leader);
+        let outdated = self.topics.get(&partition.topic).and_then(|topic| {
+            let at = topic.position_of(partition.partition)?;
+            (is_reachable && epoch > topic.partitions[at].leader_epoch).then_some(at)
+        });
+        let Some(at) = outdated else { return false };
+        let newer = Arc::make_mut(self);
         newer.brokers.extend(nodes.iter().map(|node| (node.id, node.clone())));
-        let is_reachable = newer.brokers.contains_key(&leader);
-        let topic = newer.topics.get_mut(&partition.topic)?;
-        let known = topic.partitions.iter_mut().find(|p| p.index == partition.partition)?;
-        if epoch <= known.leader_epoch || !is_reachable {
-            return None;
-        }
+        let known = &mut newer.topics.get_mut(&partition.topic).expect("it was found").partitions[at];
         (known.leader, known.leader_epoch) = (leader, epoch);
-        Some(newer)
+        true
     }
 
     /// The controllers take the place of the brokers; the topics are not known.
@@ -162,7 +174,7 @@ impl ClusterMetadata {
 
     pub fn leader(&self, partition: &TopicPartition) -> Option<Leader> {
         let topic = self.topic(&partition.topic)?;
-        let found = topic.partitions.iter().find(|p| p.index == partition.partition)?;
+        let found = topic.partition(partition.partition)?;
         (found.leader >= 0).then_some(Leader {
             node: found.leader,
             epoch: found.leader_epoch,
@@ -172,6 +184,13 @@ impl ClusterMetadata {
 
     pub fn topic_name(&self, id: &Uuid) -> Option<Arc<str>> {
         self.topics.values().find(|topic| topic.id == *id).map(|topic| topic.name.clone())
+    }
+
+    /// Like `topic_name` for many ids, in one pass over the topics. Unknown ids are left out.
+    pub fn topic_names(&self, ids: impl IntoIterator<Item = Uuid>) -> BTreeMap<Uuid, Arc<str>> {
+        let ids: BTreeSet<Uuid> = ids.into_iter().filter(|id| !id.is_nil()).collect();
+        let found = self.topics.values().filter(|topic| ids.contains(&topic.id));
+        found.take(ids.len()).map(|topic| (topic.id, topic.name.clone())).collect()
     }
 }
 
@@ -245,19 +264,37 @@ mod tests {
 
     #[test]
     fn a_hint_counts_if_it_is_news_and_the_leader_can_be_reached() {
-        let known = ClusterMetadata::empty().updated(metadata_response(ID, 1, 5));
-        let tp = TopicPartition::new("t", 0);
-        assert_eq!(leader(&known.with_leader(&tp, 2, 6, &[]).unwrap()), 2);
-        assert!(known.with_leader(&tp, 2, 5, &[]).is_none());
-        assert!(known.with_leader(&TopicPartition::new("t", 1), 2, 6, &[]).is_none());
-        assert!(known.with_leader(&tp, 3, 6, &[]).is_none());
+        let old = Arc::new(ClusterMetadata::empty().updated(metadata_response(ID, 1, 5)));
+        let (mut known, tp) = (Arc::clone(&old), TopicPartition::new("t", 0));
+        assert!(!known.learn_leader(&tp, 2, 5, &[]));
+        assert!(!known.learn_leader(&TopicPartition::new("t", 1), 2, 6, &[]));
+        assert!(!known.learn_leader(&tp, 3, 6, &[]));
+        assert!(Arc::ptr_eq(&known, &old), "nothing is copied without news");
+        assert!(known.learn_leader(&tp, 2, 6, &[]));
+        assert_eq!((leader(&known), leader(&old)), (2, 1));
+        let copy = Arc::as_ptr(&known);
         let third = Broker {
             id: 3,
             host: "h".into(),
             port: 3,
             rack: None,
         };
-        let newer = known.with_leader(&tp, 3, 6, std::slice::from_ref(&third)).unwrap();
-        assert_eq!((leader(&newer), newer.brokers.get(&3)), (3, Some(&third)));
+        assert!(known.learn_leader(&tp, 3, 7, std::slice::from_ref(&third)));
+        assert_eq!((leader(&known), known.brokers.get(&3)), (3, Some(&third)));
+        assert_eq!(Arc::as_ptr(&known), copy, "the hints of one response share a copy");
+    }
+
+    #[test]
+    fn partitions_are_found_in_a_list_with_gaps() {
+        let mut response = metadata_response(ID, 1, 5);
+        let partition = |partition_index| MetadataResponsePartition {
+            partition_index,
+            ..Default::default()
+        };
+        response.topics[0].partitions = [7, 0, 2].map(partition).into();
+        let known = ClusterMetadata::empty().updated(response);
+        let found = (-1..9).filter_map(|index| known.topic("t")?.partition(index));
+        assert_eq!(Vec::from_iter(found.map(|partition| partition.index)), [0, 2, 7]);
+        assert_eq!(known.topic_names([Uuid::nil(), ID, Uuid::max()]), [(ID, "t".into())].into());
     }
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Consumer;
-use super::fetched::Fetched;
 
 /// Bounds on the memory of a consumer; see [`Consumer::limit_fetches`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +36,7 @@ impl Consumer {
 
     /// The size of the batches that are fetched, and that `poll` has not returned completely.
     pub fn prefetched_bytes(&self) -> usize {
-        self.fetched.iter().map(Fetched::size).sum()
+        self.fetched.bytes()
     }
 
     /// When the latest of the fetches in flight was started.
@@ -45,8 +44,8 @@ impl Consumer {
         self.sessions.values().filter_map(|fetch| fetch.in_flight_since).max()
     }
 
-    pub(super) fn may_fetch(&mut self) -> bool {
-        std::mem::take(&mut self.is_fetch_requested) || self.limits.is_none_or(|limits| self.prefetched_bytes() < limits.prefetch_bytes)
+    pub(super) fn may_prefetch(&self) -> bool {
+        self.limits.is_none_or(|limits| self.prefetched_bytes() < limits.prefetch_bytes)
     }
 
     pub(super) fn fetches_on_request(&self) -> bool {

@@ -35,7 +35,8 @@ impl Consumer {
     pub(super) fn start_fetches(&mut self) {
         let metadata = self.cluster.metadata();
         let mut leaderless = false;
-        let mut by_node: BTreeMap<i32, BTreeMap<TopicPartition, Wanted>> = BTreeMap::new();
+        let must_wait = |fetch: &NodeFetch| fetch.in_flight_since.is_some() || fetch.awaits_refresh;
+        let mut by_node: BTreeMap<i32, Vec<(TopicPartition, Wanted)>> = BTreeMap::new();
         let mut queries: BTreeMap<i32, BTreeMap<TopicPartition, EpochQuery>> = BTreeMap::new();
         for (tp, progress) in &mut self.partitions {
             let Some(offset) = progress.to_fetch() else { continue };
@@ -58,17 +59,16 @@ impl Consumer {
                     bytes_max: self.config.partition_bytes_max,
                 };
                 let source = progress.source(node, &metadata.brokers);
-                by_node.entry(source).or_default().insert(tp.clone(), wanted);
+                if !self.sessions.get(&source).is_some_and(must_wait) {
+                    by_node.entry(source).or_default().push((tp.clone(), wanted));
+                }
             }
         }
         for (node, queries) in queries {
             self.start_validation(node, queries);
         }
-        let must_wait = |fetch: &NodeFetch| fetch.in_flight_since.is_some() || fetch.awaits_refresh;
         for (node, wanted) in by_node {
-            if !self.sessions.get(&node).is_some_and(must_wait) {
-                self.start_fetch(node, wanted);
-            }
+            self.start_fetch(node, BTreeMap::from_iter(wanted));
         }
         if leaderless {
             self.refresh();
@@ -122,12 +122,13 @@ impl Consumer {
         self.refresh_failures = 0;
         let metadata = self.cluster.metadata();
         let nodes: Vec<Broker> = response.node_endpoints.into_iter().map(read_node).collect();
+        let names = metadata.topic_names(response.responses.iter().map(|topic| topic.topic_id));
         let mut stale = false;
         for topic in response.responses {
             let name = if topic.topic_id.is_nil() {
                 Some(Arc::from(topic.topic))
             } else {
-                metadata.topic_name(&topic.topic_id)
+                names.get(&topic.topic_id).cloned()
             };
             let Some(name) = name else {
                 stale = true;
@@ -229,11 +230,10 @@ impl Consumer {
         let mut records = Vec::new();
         let mut bytes_left = self.limits.map(|limits| limits.poll_bytes.max(1));
         while records.len() < self.config.poll_records_max && bytes_left != Some(0) {
-            let may_be_read = |fetched: &Fetched| self.partitions.get(fetched.partition()).is_some_and(|progress| !progress.paused);
-            let Some(index) = self.fetched.iter().position(may_be_read) else {
+            let is_paused = |tp: &TopicPartition| self.partitions.get(tp).is_none_or(|progress| progress.paused);
+            let Some(mut fetched) = self.fetched.pop_front(is_paused) else {
                 break;
             };
-            let fetched = &mut self.fetched[index];
             let count = self.config.poll_records_max - records.len();
             let taken = match &mut bytes_left {
                 Some(bytes_left) => fetched.take_within(count, bytes_left, &mut records),
@@ -242,14 +242,15 @@ impl Consumer {
             let progress = self.partitions.get_mut(fetched.partition()).expect("just seen");
             progress.position = Some(fetched.position());
             progress.position_epoch = fetched.position_epoch();
+            if matches!(taken, Ok(true)) {
+                progress.fetched -= 1;
+                // The position may have been reset while these records waited.
+                progress.follow_next_fetch();
+            } else {
+                self.fetched.push_front(fetched);
+            }
             match taken {
-                Ok(false) => {}
-                Ok(true) => {
-                    progress.fetched -= 1;
-                    // The position may have been reset while these records waited.
-                    progress.follow_next_fetch();
-                    self.fetched.remove(index);
-                }
+                Ok(_) => {}
                 Err(error) if records.is_empty() => return Err(error),
                 // Met again by the next call; the records before it are handed out by this one.
                 Err(_) => break,

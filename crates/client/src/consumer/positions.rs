@@ -81,6 +81,7 @@ impl Consumer {
 
     pub(super) fn take_lookup(&mut self, joined: Result<Lookup, JoinError>) -> Result<(), ConsumeError> {
         let lookup = finished(joined)?;
+        self.replan();
         let number = lookup.number;
         let Found {
             topics,

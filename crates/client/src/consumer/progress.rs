@@ -133,8 +133,7 @@ impl Progress {
 
     /// The node to fetch from: the follower, as long as it is there and the time has not come to ask the leader again.
     pub(super) fn source(&self, leader: i32, brokers: &BTreeMap<i32, Broker>) -> i32 {
-        let now = Instant::now();
-        let usable = |follower: &Follower| follower.until > now && brokers.contains_key(&follower.node);
+        let usable = |follower: &Follower| follower.until > Instant::now() && brokers.contains_key(&follower.node);
         self.follower.filter(usable).map_or(leader, |follower| follower.node)
     }
 

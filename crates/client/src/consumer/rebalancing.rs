@@ -335,6 +335,7 @@ impl Consumer {
             let start = starts.remove(&tp).unwrap_or(StartAt::Committed);
             self.partitions.insert(tp, Progress::new(start));
         }
+        self.replan();
         self.schedule_auto_commit();
     }
 
@@ -349,7 +350,7 @@ impl Consumer {
         for tp in partitions {
             self.partitions.remove(tp);
         }
-        self.fetched.retain(|fetched| self.partitions.contains_key(fetched.partition()));
+        self.fetched.retain(|tp| self.partitions.contains_key(tp));
     }
 
     /// The next offsets of all partitions, which is what `commit` commits.

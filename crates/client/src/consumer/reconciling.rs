@@ -105,6 +105,7 @@ impl Consumer {
         }
         // Subscribing again offers the same target, which must not put off the next commit.
         if !added.is_empty() {
+            self.replan();
             self.schedule_auto_commit();
         }
         self.report_held();

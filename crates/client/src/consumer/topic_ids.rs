@@ -5,7 +5,7 @@
 //! Cached metadata may be older than a position, so an id is only adopted from the metadata of a lookup, or from a successful fetch.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use uuid::Uuid;
 
@@ -47,6 +47,7 @@ impl Consumer {
             old_positions: BTreeMap::new(),
         };
         self.topics.insert(topic, known);
+        self.followed_metadata = Weak::new();
     }
 
     pub(super) fn adopt_topic(&mut self, topic: &Topic) {
@@ -75,6 +76,7 @@ impl Consumer {
             old_positions: BTreeMap::new(),
         };
         self.topics.insert(topic.name.clone(), known);
+        self.followed_metadata = Weak::new();
     }
 
     /// Starts over in every topic that has another id in the cluster's metadata.
@@ -84,9 +86,10 @@ impl Consumer {
             let topic = metadata.topic(name)?;
             (!topic.id.is_nil() && topic.id != known.identity.id).then_some(topic)
         };
-        let recreated: Vec<&Topic> = self.topics.iter().filter_map(replaced).collect();
-        for topic in recreated {
-            self.start_over(topic);
+        if self.followed_metadata.as_ptr() != Arc::as_ptr(&metadata) {
+            self.followed_metadata = Arc::downgrade(&metadata);
+            let recreated: Vec<&Topic> = self.topics.iter().filter_map(replaced).collect();
+            recreated.into_iter().for_each(|topic| self.start_over(topic));
         }
         if self.needs_rebalance
             && let Some(membership) = self.group.as_ref().and_then(|group| group.membership.as_ref())
@@ -115,7 +118,8 @@ impl Consumer {
             progress.restart(if is_fresh { progress.start } else { start });
             (progress.committed, progress.ends) = (None, None);
         }
-        self.fetched.retain(|fetched| fetched.partition().topic != topic.name);
+        self.fetched.retain(|tp| tp.topic != topic.name);
+        self.replan();
         let known = KnownTopic {
             identity: TopicIdentity {
                 id: topic.id,

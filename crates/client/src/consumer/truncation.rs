@@ -68,6 +68,7 @@ impl Consumer {
 
     pub(super) fn take_validation(&mut self, joined: Result<Validation, JoinError>) -> Result<(), ConsumeError> {
         let Validation { queries, mut ends } = finished(joined)?;
+        self.replan();
         // This voids the response for a topic that has been recreated.
         self.follow_topics();
         // One partition's error keeps no other from being read.

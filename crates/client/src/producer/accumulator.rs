@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::batch::Batch;
 use super::delivery::{Ack, Delivery};
-use super::partition_queue::PartitionQueue;
+use super::partition_queue::{News, PartitionQueue};
 use super::transactions::Transactions;
 use super::{ProduceError, ProducerRecord};
 use crate::cluster_metadata::TopicPartition;
@@ -20,8 +20,10 @@ pub(super) struct Accumulator {
     config: Arc<ProducerConfig>,
     transactions: Option<Arc<Transactions>>,
     state: Mutex<State>,
-    /// For the sender: a batch became due, or a timer must be set.
+    /// For the sender: a batch became due, or something else has changed.
     pub(super) work: Notify,
+    /// For the sender: `lingers_until` was set.
+    lingering: Notify,
     /// For those who wait in `append`.
     space_freed: Notify,
     /// For those who wait in `flush`.
@@ -34,6 +36,8 @@ pub(super) struct State {
     buffered_bytes: usize,
     /// Batches that are waiting or in flight.
     pub(super) outstanding: usize,
+    /// When the first batch is due that was opened since the sender last went through the queues. It does not do that for each of them.
+    pub(super) lingers_until: Option<Instant>,
     flushing: usize,
     closed: bool,
 }
@@ -45,6 +49,7 @@ impl Accumulator {
             transactions,
             state: Mutex::default(),
             work: Notify::new(),
+            lingering: Notify::new(),
             space_freed: Notify::new(),
             idle: Notify::new(),
         }
@@ -82,13 +87,15 @@ impl Accumulator {
     }
 
     fn push(&self, state: &mut State, partition: TopicPartition, record: &ProducerRecord, timestamp_ms: i64) -> Delivery {
+        let (linger, was_urgent) = self.linger(state);
         let queue = match state.queues.get_mut(&partition) {
             Some(queue) => queue,
             None => state.queues.entry(partition.clone()).or_default(),
         };
         let before = queue.back_bytes();
-        let (batch, index, wake) = queue.append(record, timestamp_ms, self.config.batch_bytes, self.config.compression);
+        let (batch, index, news) = queue.append(record, timestamp_ms, self.config.batch_bytes, self.config.compression);
         let grown = if index == 0 { batch.bytes } else { batch.bytes - before };
+        let created = batch.created;
         let delivery = Delivery {
             completion: batch.completion.clone(),
             index,
@@ -97,10 +104,31 @@ impl Accumulator {
         };
         state.buffered_bytes += grown;
         state.outstanding += usize::from(index == 0);
-        if wake {
+        let is_urgent = self.linger(state).1;
+        if news == News::Opened && !is_urgent && !linger.is_zero() && !self.must_add_to_transaction(&delivery.partition) {
+            if state.lingers_until.is_none() {
+                state.lingers_until = Some(created + linger);
+                self.lingering.notify_one();
+            }
+        } else if news != News::None || is_urgent != was_urgent {
             self.work.notify_one();
         }
         delivery
+    }
+
+    fn must_add_to_transaction(&self, partition: &TopicPartition) -> bool {
+        let transactions = self.transactions.as_ref();
+        transactions.is_some_and(|transactions| !transactions.state.lock().has(partition))
+    }
+
+    /// Waits until a batch is due that the sender has not seen. Cancel-safe.
+    pub(super) async fn lingered(&self) {
+        loop {
+            match self.with(|state| state.lingers_until) {
+                Some(due) => return tokio::time::sleep_until(due).await,
+                None => self.lingering.notified().await,
+            }
+        }
     }
 
     /// Runs `change` on the queues; the sender's way in.

@@ -37,33 +37,41 @@ pub(super) struct PartitionQueue {
     not_before: Option<Instant>,
 }
 
+/// What a record has changed about the first waiting batch, which is the only one that the sender considers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum News {
+    None,
+    Opened,
+    /// It need not linger any more.
+    Complete,
+}
+
 impl PartitionQueue {
-    /// Queues a record; the batch it is in, its index in it, and whether the sender has something new to consider.
+    /// Queues a record; the batch it is in, its index in it, and what that means for the sender.
     pub(super) fn append(
         &mut self,
         record: &ProducerRecord,
         timestamp_ms: i64,
         bytes_max: usize,
         compression: Compression,
-    ) -> (&Batch, u32, bool) {
+    ) -> (&Batch, u32, News) {
         let appended = self
             .waiting
             .back_mut()
             .and_then(|open| open.append(record, timestamp_ms, bytes_max));
-        match appended {
-            Some(index) => {
-                let batch = self.waiting.back().expect("it took the record");
-                (batch, index, batch.bytes >= bytes_max)
-            }
-            None => {
-                let mut batch = Batch::new(compression);
-                let index = batch
-                    .append(record, timestamp_ms, bytes_max)
-                    .expect("an empty batch takes any record");
-                self.waiting.push_back(batch);
-                (self.waiting.back().expect("just pushed"), index, true)
-            }
-        }
+        let index = appended.unwrap_or_else(|| {
+            let batch = self.waiting.push_back_mut(Batch::new(compression));
+            let index = batch.append(record, timestamp_ms, bytes_max);
+            index.expect("an empty batch takes any record")
+        });
+        let batch = self.waiting.back().expect("it took the record");
+        let news = match (self.waiting.len(), appended) {
+            (1, _) if batch.bytes >= bytes_max => News::Complete,
+            (1, None) => News::Opened,
+            (2, None) => News::Complete,
+            _ => News::None,
+        };
+        (batch, index, news)
     }
 
     /// From when on the first waiting batch may be sent; `None` if that depends on an answer.

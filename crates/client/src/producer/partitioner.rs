@@ -81,7 +81,7 @@ pub(super) struct StickyPartition {
 
 impl StickyPartition {
     pub(super) fn next(&mut self, topic: &Topic, record_bytes: usize, batch_bytes: usize) -> i32 {
-        let exists = |partition: &i32| topic.partitions.iter().any(|p| p.index == *partition && p.leader >= 0);
+        let exists = |partition: &i32| topic.partition(*partition).is_some_and(|p| p.leader >= 0);
         if self.bytes >= batch_bytes.max(1) || !self.current.as_ref().is_some_and(exists) {
             let available: Vec<i32> = topic.partitions.iter().filter(|p| p.leader >= 0).map(|p| p.index).collect();
             // With no leader at all any partition is as good as another.

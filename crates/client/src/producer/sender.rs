@@ -83,6 +83,7 @@ impl Sender {
 
     pub(super) async fn run(mut self) {
         while !self.accumulator.is_finished() {
+            self.accumulator.with(|state| state.lingers_until = None);
             self.expire();
             let wake = self.dispatch().await;
             let accumulator = self.accumulator.clone();
@@ -94,6 +95,7 @@ impl Sender {
                     }
                 }
                 () = accumulator.work.notified() => {}
+                () = accumulator.lingered() => {}
                 () = tokio::time::sleep_until(wake) => {}
             }
         }
@@ -431,12 +433,13 @@ impl Sender {
     }
 
     fn by_partition(&self, response: ProduceResponse) -> HashMap<TopicPartition, PartitionProduceResponse> {
-        let metadata = self.cluster.metadata();
+        let ids = response.responses.iter().map(|topic| topic.topic_id);
+        let names = self.cluster.metadata().topic_names(ids);
         let mut by_partition = HashMap::new();
         for topic in response.responses {
             let name = match topic.topic_id == Uuid::nil() {
                 true => Some(Arc::from(topic.name)),
-                false => metadata.topic_name(&topic.topic_id),
+                false => names.get(&topic.topic_id).cloned(),
             };
             // An id that is no longer known belongs to a topic that was created anew meanwhile; its batches are retried.
             let Some(name) = name else { continue };
