@@ -2,6 +2,7 @@
 //!
 //! [`Rules`] finds those of one resource at once, however many there are about others.
 
+mod grants;
 mod resource_rules;
 mod rules;
 #[cfg(test)]
@@ -23,8 +24,15 @@ pub struct Requester<'a> {
     pub address: IpAddr,
 }
 
+impl<'a> Requester<'a> {
+    /// The principals whose rules apply: the user, everybody, and the user's groups.
+    fn principals(self) -> impl Iterator<Item = &'a str> {
+        [self.principal, "User:*"].into_iter().chain(self.groups.iter().map(String::as_str))
+    }
+}
+
 /// A set of operations.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Operations(u32);
 
 impl Operations {

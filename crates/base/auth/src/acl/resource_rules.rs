@@ -6,9 +6,6 @@ use dohle_protocol::acl::{Acl, HostPattern, Operation, Permission};
 
 use super::{Operations, Requester};
 
-/// Stands for everybody.
-const EVERYBODY: &str = "User:*";
-
 #[derive(Debug, Default)]
 pub(super) struct ResourceRules {
     by_principal: HashMap<Box<str>, Vec<Rule>>,
@@ -49,26 +46,25 @@ impl ResourceRules {
             .push(Rule::of(acl));
     }
 
-    /// One rule goes even if others say the same: hosts have several spellings.
-    pub(super) fn remove(&mut self, acl: &Acl) {
+    /// One rule goes even if others say the same: hosts have several spellings. Returns whether there was one.
+    pub(super) fn remove(&mut self, acl: &Acl) -> bool {
         let Some(rules) = self.by_principal.get_mut(acl.principal.as_str()) else {
-            return;
+            return false;
         };
         let rule = Rule::of(acl);
-        if let Some(index) = rules.iter().position(|known| *known == rule) {
-            rules.swap_remove(index);
-        }
+        let Some(index) = rules.iter().position(|known| *known == rule) else {
+            return false;
+        };
+        rules.swap_remove(index);
         if rules.is_empty() {
             self.by_principal.remove(acl.principal.as_str());
         }
+        true
     }
 
     pub(super) fn look_up(&self, requester: Requester<'_>, found: &mut Found) {
         found.any = true;
-        let rules = [requester.principal, EVERYBODY]
-            .into_iter()
-            .chain(requester.groups.iter().map(String::as_str))
-            .filter_map(|principal| self.by_principal.get(principal));
+        let rules = requester.principals().filter_map(|principal| self.by_principal.get(principal));
         for rule in rules
             .flatten()
             .filter(|rule| rule.host.is_some_and(|host| host.matches(requester.address)))

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use dohle_protocol::acl::{Acl, Operation, PatternType, ResourceType, WILDCARD};
 
+use super::grants::Grants;
 use super::resource_rules::{Found, ResourceRules};
 use super::{Operations, Requester};
 
@@ -19,11 +20,13 @@ pub struct Rules {
 struct OfType {
     literal: HashMap<Box<str>, ResourceRules>,
     prefixed: BTreeMap<Box<str>, ResourceRules>,
+    grants: Grants,
 }
 
 impl Rules {
     pub fn add(&mut self, acl: &Acl) {
         let of_type = self.by_type.entry(acl.resource_type).or_default();
+        of_type.grants.add(acl);
         let name = acl.resource_name.as_str().into();
         match acl.pattern_type {
             PatternType::Prefixed => of_type.prefixed.entry(name).or_default().add(acl),
@@ -41,7 +44,9 @@ impl Rules {
             _ => of_type.literal.get_mut(name),
         };
         let Some(rules) = rules else { return };
-        rules.remove(acl);
+        if rules.remove(acl) {
+            of_type.grants.remove(acl);
+        }
         if rules.is_empty() {
             match acl.pattern_type {
                 PatternType::Prefixed => drop(of_type.prefixed.remove(name)),
@@ -62,14 +67,13 @@ impl Rules {
         let Some(of_type) = self.by_type.get(&resource_type) else {
             return false;
         };
-        let allows = |found: Found| found.operations().contains(operation);
-        let by_name = |name: &str| {
+        of_type.grants.patterns(requester, operation).any(|pattern| {
+            let name = &*pattern.name;
             // All names have no beginning in common.
-            let beginnings = if name == WILDCARD { "" } else { name };
-            allows(of_type.look_up(requester, Some(name), beginnings))
-        };
-        let by_prefix = |prefix: &str| allows(of_type.look_up(requester, None, prefix));
-        of_type.literal.keys().any(|name| by_name(name)) || of_type.prefixed.keys().any(|prefix| by_prefix(prefix))
+            let beginnings = if name == WILDCARD && !pattern.is_prefix { "" } else { name };
+            let found = of_type.look_up(requester, (!pattern.is_prefix).then_some(name), beginnings);
+            found.operations().contains(operation)
+        })
     }
 }
 

@@ -237,3 +237,50 @@ fn the_rules_of_a_user_and_of_its_groups_add_up_and_any_deny_wins() {
     assert_eq!(may_read_and_write("User:eve", &["readers"]), [false, false]);
     assert_eq!(may_read_and_write("User:readers", &["ann", "Readers"]), [false, false]);
 }
+
+#[test]
+fn somewhere_agrees_with_a_search_of_all_names_also_after_removals() {
+    let all = all_rules();
+    let requester = Requester {
+        groups: &[],
+        principal: "User:alice",
+        address: "10.0.0.1".parse().unwrap(),
+    };
+    // Each pattern, and a name below each prefix that no other rule is about.
+    let names = PATTERNS.iter().flat_map(|(_, name)| [(*name).to_owned(), format!("{name}~")]);
+    let names = Vec::from_iter(names);
+    for seed in 0..2000 {
+        let (retained, removed) = (pick(&all, seed), pick(&all, seed / 2));
+        let mut rules = Rules::default();
+        removed.iter().chain(&retained).for_each(|rule| rules.add(rule));
+        removed.iter().for_each(|rule| rules.remove(rule));
+        for operation in [Operation::Write, Operation::Describe] {
+            let is_allowed = |name: &String| may(&retained, ("User:alice", "10.0.0.1"), name, operation) == Some(true);
+            let found = rules.allow_somewhere(requester, ResourceType::Topic, operation);
+            assert_eq!(found, names.iter().any(is_allowed), "seed {seed}: {operation}\n{retained:#?}");
+        }
+    }
+}
+
+#[test]
+fn somewhere_considers_only_the_requesters_rules_for_the_operation() {
+    let mut grants = grants::Grants::default();
+    let template = all_rules().swap_remove(0);
+    for number in 0..1000 {
+        for (principal, operation) in [(format!("User:{number}"), Operation::Write), ("User:*".to_owned(), Operation::Read)] {
+            grants.add(&Acl {
+                resource_name: format!("topic-{number}"),
+                principal,
+                operation,
+                ..template.clone()
+            });
+        }
+    }
+    let requester = Requester {
+        groups: &[],
+        principal: "User:7",
+        address: "10.0.0.1".parse().unwrap(),
+    };
+    let considered = grants.patterns(requester, Operation::Write).map(|pattern| &*pattern.name);
+    assert_eq!(Vec::from_iter(considered), ["topic-7"]);
+}
