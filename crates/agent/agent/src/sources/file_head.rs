@@ -9,7 +9,7 @@ use flate2::Crc;
 /// So many at most: they are read again each time that a file has changed after a rest.
 pub(super) const HEAD_BYTES_MAX: usize = 1024;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Head {
     pub(super) bytes: usize,
     pub(super) crc: u32,

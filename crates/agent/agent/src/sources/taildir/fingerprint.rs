@@ -67,6 +67,18 @@ impl Fingerprint {
     }
 }
 
+/// The heads of a text for each of the ascending `lengths` that it reaches.
+pub(super) fn heads(text: &mut impl ReadAt, lengths: impl IntoIterator<Item = usize>) -> io::Result<Vec<Head>> {
+    let mut buffer = [0; HEAD_BYTES_MAX];
+    let found = text.fill_at(&mut buffer, 0)?;
+    let mut crc = Crc::new();
+    let head = |bytes| {
+        crc.update(&buffer[crc.amount() as usize..bytes]);
+        Head { bytes, crc: crc.sum() }
+    };
+    Ok(lengths.into_iter().take_while(|bytes| *bytes <= found).map(head).collect())
+}
+
 impl Span {
     /// Leaves out NUL bytes at the end: a writer that preallocates its file will overwrite them.
     fn of(text: &mut impl ReadAt, offset: u64, bytes: usize) -> io::Result<Option<Span>> {

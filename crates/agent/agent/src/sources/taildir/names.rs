@@ -1,6 +1,7 @@
 //! The names that logrotate, Log4j and Logback give to rotated files.
 
 use std::borrow::Cow;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 const SEPARATORS: [char; 3] = ['.', '-', '_'];
@@ -58,6 +59,46 @@ pub(super) fn suggests_copy(copy: &Path, original: &Path) -> bool {
         Vec::new()
     };
     originals(&copy).iter().any(|name| *name == original || family.contains(name))
+}
+
+/// Finds the files for which [`suggests_copy`] holds without trying each.
+pub(super) struct CopyIndex<T> {
+    by_original: HashMap<String, Vec<T>>,
+    /// A gzip file may also be a copy of another rotated file of its log.
+    gzipped_by_log: HashMap<String, Vec<T>>,
+}
+
+impl<T: Copy + Ord> CopyIndex<T> {
+    pub(super) fn new<'a>(files: impl IntoIterator<Item = (T, &'a Path)>) -> CopyIndex<T> {
+        let (mut by_original, mut gzipped_by_log) = (HashMap::<_, Vec<T>>::new(), HashMap::<_, Vec<T>>::new());
+        for (key, path) in files {
+            let name = of(path);
+            let originals = originals(&name);
+            if name.ends_with(".gz") {
+                for log in &originals {
+                    gzipped_by_log.entry(log.clone()).or_default().push(key);
+                }
+            }
+            let separators = name.match_indices(|letter: char| !letter.is_alphanumeric());
+            for original in separators.map(|(at, _)| name[..at].to_owned()).chain(originals) {
+                by_original.entry(original).or_default().push(key);
+            }
+        }
+        CopyIndex {
+            by_original,
+            gzipped_by_log,
+        }
+    }
+
+    /// In ascending order. May include a gzip file of the same name as `original`.
+    pub(super) fn copies_of(&self, original: &Path) -> Vec<T> {
+        let name = of(original);
+        let gzipped = originals(&name).into_iter().filter_map(|log| self.gzipped_by_log.get(&log));
+        let mut copies: Vec<T> = gzipped.chain(self.by_original.get(&*name)).flatten().copied().collect();
+        copies.sort_unstable();
+        copies.dedup();
+        copies
+    }
 }
 
 /// Whether the name ends with a counter, a date or `.gz`, so that nobody is expected to write to the file.
@@ -170,6 +211,21 @@ mod tests {
         assert!(suggests_copy(Path::new("app.log.2.gz"), Path::new("app.log.1")));
         assert!(!suggests_copy(Path::new("job-10"), Path::new("job-1")));
         assert!(!suggests_copy(Path::new("app.log"), Path::new("app.log")));
+    }
+
+    #[test]
+    fn the_index_finds_the_likely_copies_and_no_others() {
+        let endings = ".log .log.1 .log.1.gz .log.2.gz .log.gz .log-20240131 .log.bak .log~ .logs .1.log -2024-01-31-1.log.gz -1.log";
+        let names =
+            ["app", "app2", "app-2", "é"].map(|stem| endings.split(' ').map(move |ending| PathBuf::from(format!("{stem}{ending}"))));
+        let paths: Vec<PathBuf> = names.into_iter().flatten().collect();
+        let index = CopyIndex::new(paths.iter().map(PathBuf::as_path).enumerate());
+        for original in &paths {
+            let mut found = index.copies_of(original);
+            found.retain(|at| paths[*at] != *original);
+            let expected = (0..paths.len()).filter(|at| suggests_copy(&paths[*at], original));
+            assert_eq!(found, Vec::from_iter(expected), "{}", original.display());
+        }
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod later;
 mod missing;
 mod neighbors;
 mod scan;
+mod strays;
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::io;

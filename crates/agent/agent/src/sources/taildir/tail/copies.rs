@@ -12,10 +12,11 @@ use crate::sources::taildir::names;
 use crate::sources::taildir::tailed::{Name, Serial, Stage, Tailed};
 
 /// Files, under their names and the names that they may be rotated files of.
-type Families = HashMap<PathBuf, Vec<Serial>>;
+pub(super) type Families = HashMap<PathBuf, Vec<Serial>>;
 
 impl Tail {
     pub(super) fn classify_new(&mut self) {
+        let possible_copies = self.possible_copies_of_missing();
         let mut undecided = Vec::new();
         for (serial, file) in &self.files {
             let is_undecided = match file.stage {
@@ -26,7 +27,7 @@ impl Tail {
                 Stage::CopyOf(original) => !self.files.contains_key(&original) || self.has_waited(file),
                 Stage::Followed => false,
             };
-            if is_undecided && !self.may_be_missing(file) {
+            if is_undecided && !possible_copies.contains(serial) {
                 undecided.push((
                     file.format != Format::Text,
                     names::is_archive(&file.path),
@@ -45,7 +46,7 @@ impl Tail {
             let Ok(original) = self.original_of(serial, &families) else {
                 continue;
             };
-            let is_neighbor = original.is_none() && self.is_neighbor(serial);
+            let is_neighbor = original.is_none() && self.is_neighbor(serial, &families);
             let file = self.files.get_mut(&serial).expect("it was listed");
             file.position.is_ignored |= is_neighbor;
             file.stage = original.map_or(Stage::Followed, Stage::CopyOf);

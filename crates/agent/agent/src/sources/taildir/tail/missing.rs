@@ -2,19 +2,19 @@
 //! recorded.
 
 use std::collections::{HashMap, HashSet};
-use std::fs::{self, Metadata};
+use std::fs;
 use std::io;
-use std::os::unix::fs::DirEntryExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::SystemTime;
 
 use rustix::io::Errno;
 
 use super::Tail;
 use super::later::Interrupted;
+use super::strays::Strays;
 use crate::loss::Loss;
 use crate::sources::taildir::content::Format;
-use crate::sources::taildir::names;
+use crate::sources::taildir::names::{self, CopyIndex};
 use crate::sources::taildir::positions::Position;
 use crate::sources::taildir::tailed::{Change, FileId, Name, Serial, Stage, Tailed};
 
@@ -51,9 +51,6 @@ enum Fit {
     /// It starts the same, and is shorter: lines were written between the copy and the truncation.
     Partial,
 }
-
-/// Files of a group's folder and its subfolders that are not tracked.
-type Strays = Vec<(PathBuf, Metadata)>;
 
 impl Missing {
     pub(super) fn new(position: Position, group: usize, cause: Cause) -> Missing {
@@ -170,16 +167,33 @@ impl Tail {
         }
     }
 
-    /// Whether a new file must not be read yet, because it may turn out to hold a missing text.
-    pub(super) fn may_be_missing(&self, file: &Tailed) -> bool {
+    /// The new files that must not be read yet, because they may turn out to hold a missing text.
+    pub(super) fn possible_copies_of_missing(&self) -> HashSet<Serial> {
+        if self.missing.is_empty() {
+            return HashSet::new();
+        }
+        let new = self.index_new_files();
         let is_searched = |missing: &&Missing| !missing.is_settled && missing.searches > 0 && !missing.position.fingerprint.is_empty();
-        let mut searched = self.missing.values().filter(is_searched);
-        searched.any(|missing| {
-            !missing.position.fingerprint.rules_out(file.position.fingerprint) && names::suggests_copy(&file.path, &missing.position.path)
-        })
+        let searched = self.missing.values().filter(is_searched).map(|missing| &missing.position);
+        let copies = searched.flat_map(|known| {
+            new.copies_of(&known.path).into_iter().filter(|serial| {
+                let file = &self.files[serial];
+                !known.fingerprint.rules_out(file.position.fingerprint) && names::suggests_copy(&file.path, &known.path)
+            })
+        });
+        copies.collect()
+    }
+
+    fn index_new_files(&self) -> CopyIndex<Serial> {
+        let new = self.files.iter().filter(|(_, file)| file.stage != Stage::Followed);
+        CopyIndex::new(new.map(|(serial, file)| (*serial, file.path.as_path())))
     }
 
     pub(super) fn find_missing(&mut self) {
+        if self.missing.is_empty() {
+            return;
+        }
+        let new = self.index_new_files();
         let mut strays: HashMap<usize, io::Result<Strays>> = HashMap::new();
         for serial in self.missing.keys().copied().collect::<Vec<_>>() {
             let missing = &self.missing[&serial];
@@ -194,7 +208,7 @@ impl Tail {
             }
             let is_last = missing.searches + 1 >= SEARCHES;
             let searched = match strays.entry(group).or_insert_with(|| self.strays(group)) {
-                Ok(strays) => self.search(serial, strays, is_last).map_err(|error| error.to_string()),
+                Ok(strays) => self.search(serial, &new, strays, is_last).map_err(|error| error.to_string()),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
                 Err(error) => Err(error.to_string()),
             };
@@ -210,46 +224,20 @@ impl Tail {
         }
     }
 
-    /// In subfolders, such as logrotate's `olddir`, only files with a likely name or inode count.
     fn strays(&self, group: usize) -> io::Result<Strays> {
-        let wanted = || {
-            self.missing
-                .values()
-                .filter(|missing| missing.group == group && missing.is_worth_searching())
-        };
-        let mut strays = Vec::new();
-        if wanted().next().is_none() {
-            return Ok(strays);
-        }
-        for entry in fs::read_dir(self.groups[group].folder())? {
-            let path = entry?.path();
-            // Others may go meanwhile.
-            let Ok(metadata) = fs::metadata(&path) else { continue };
-            if !metadata.is_dir() {
-                strays.push((path, metadata));
-                continue;
-            }
-            for entry in fs::read_dir(&path).into_iter().flatten().flatten() {
-                let path = entry.path();
-                let is_likely = |known: &Position| known.inode == entry.ino() || names::suggests_copy(&path, &known.path);
-                if wanted().any(|missing| is_likely(&missing.position)) {
-                    strays.extend(fs::metadata(&path).map(|metadata| (path, metadata)));
-                }
-            }
-        }
+        let is_wanted = |missing: &&Missing| missing.group == group && missing.is_worth_searching();
+        let wanted: Vec<&Position> = self.missing.values().filter(is_wanted).map(|missing| &missing.position).collect();
         let tracked: HashSet<FileId> = self.files.values().map(|file| file.id).collect();
-        strays.retain(|(_, metadata)| metadata.is_file() && !tracked.contains(&FileId::of(metadata)));
-        strays.sort_unstable_by(|(one, _), (other, _)| one.as_os_str().cmp(other.as_os_str()));
-        Ok(strays)
+        Strays::list(self.groups[group].folder(), &wanted, &tracked)
     }
 
     /// Whether the text was found. A partial copy is the last resort.
-    fn search(&mut self, serial: Serial, strays: &mut Strays, is_last: bool) -> io::Result<bool> {
+    fn search(&mut self, serial: Serial, new: &CopyIndex<Serial>, strays: &mut Strays, is_last: bool) -> io::Result<bool> {
         if self.search_strays(serial, strays, None)? {
             return Ok(true);
         }
         for fit in [Fit::Whole, Fit::Partial].into_iter().take(if is_last { 2 } else { 1 }) {
-            if self.search_new(serial, fit)? || self.search_strays(serial, strays, Some(fit))? {
+            if self.search_new(serial, new, fit)? || self.search_strays(serial, strays, Some(fit))? {
                 return Ok(true);
             }
             if fit == Fit::Whole && is_last && self.is_read_anyway(serial) {
@@ -261,18 +249,24 @@ impl Tail {
         Ok(false)
     }
 
-    fn search_new(&mut self, serial: Serial, fit: Fit) -> io::Result<bool> {
+    fn search_new(&mut self, serial: Serial, new: &CopyIndex<Serial>, fit: Fit) -> io::Result<bool> {
         let missing = &self.missing[&serial];
         let known = &missing.position;
-        let mut candidates: Vec<(&Serial, &mut Tailed)> = self.files.iter_mut().filter(|(_, file)| file.stage != Stage::Followed).collect();
-        candidates.retain(|(_, file)| file.path.parent() == known.path.parent() && names::suggests_copy(&file.path, &known.path));
+        let is_candidate = |file: &Tailed| {
+            file.stage != Stage::Followed && file.path.parent() == known.path.parent() && names::suggests_copy(&file.path, &known.path)
+        };
+        let mut candidates = new.copies_of(&known.path);
+        candidates.retain(|other| self.files.get(other).is_some_and(is_candidate));
         // The longest copy is the latest, and an uncompressed one is cheaper to read.
-        candidates.sort_by_key(|(_, file)| (names::of(&file.path).ends_with(".gz"), std::cmp::Reverse(file.position.length)));
-        for (other, file) in candidates {
+        candidates.sort_by_key(|other| {
+            let file = &self.files[other];
+            (names::of(&file.path).ends_with(".gz"), std::cmp::Reverse(file.position.length))
+        });
+        for other in candidates {
+            let file = self.files.get_mut(&other).expect("it is a candidate");
             let found = missing.fit(file);
             file.respect_limit();
             if tolerate(found)? == Some(fit) {
-                let other = *other;
                 let file = self.files.remove(&other).expect("it is a candidate");
                 self.continue_in(serial, file);
                 return Ok(true);
@@ -290,24 +284,37 @@ impl Tail {
         }
         let is_urgent = known.unread() > 0 || missing.cause == Cause::Truncated || missing.may_have_grown();
         let any_name = fit == Some(Fit::Whole) && is_urgent && known.fingerprint.is_distinctive();
-        for index in 0..strays.len() {
-            let (path, metadata) = &strays[index];
-            let is_candidate = match fit {
-                None => FileId::of(metadata).inode == known.inode && missing.may_be_renamed_to(path),
-                Some(_) => any_name || names::suggests_copy(path, &known.path),
-            };
-            if !is_candidate {
-                continue;
-            }
+        let mut likely = match fit {
+            None => strays.with_inode(known.inode),
+            Some(_) => strays.by_name.copies_of(&known.path),
+        };
+        likely.retain(|at| match (&strays.files[*at], fit) {
+            (None, _) => false,
+            (Some((path, _)), None) => missing.may_be_renamed_to(path),
+            (Some((path, _)), Some(_)) => names::suggests_copy(path, &known.path),
+        });
+        let is_found = self.try_strays(serial, strays, likely, fit)?;
+        if is_found || !any_name {
+            return Ok(is_found);
+        }
+        let others = strays.starting_like(&self.missing[&serial].position, &self.shared.open_files)?;
+        self.try_strays(serial, strays, others, fit)
+    }
+
+    fn try_strays(&mut self, serial: Serial, strays: &mut Strays, candidates: Vec<usize>, fit: Option<Fit>) -> io::Result<bool> {
+        let missing = &self.missing[&serial];
+        let known = &missing.position;
+        for at in candidates {
+            let Some((path, metadata)) = &strays.files[at] else { continue };
             let mut file = Tailed::new(path.clone(), known.path.clone(), metadata, missing.group, &self.shared.open_files);
             file.name = Name::Unknown;
             if fit.is_none() && tolerate(file.resume(known))? && tolerate(file.measure().map(Some))? != Some(Change::Replaced) {
-                strays.swap_remove(index);
+                strays.files[at] = None;
                 self.found(serial, file);
                 return Ok(true);
             }
             if fit.is_some() && tolerate(missing.fit(&mut file))? == fit {
-                strays.swap_remove(index);
+                strays.files[at] = None;
                 self.continue_in(serial, file);
                 return Ok(true);
             }
@@ -407,7 +414,7 @@ impl Tail {
 }
 
 /// A candidate that cannot be read is no match. But without free descriptors nothing can be read, and the search must be repeated.
-fn tolerate<T: Default>(result: io::Result<T>) -> io::Result<T> {
+pub(super) fn tolerate<T: Default>(result: io::Result<T>) -> io::Result<T> {
     match result {
         Err(error) if !matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) => Ok(T::default()),
         result => result,

@@ -3,22 +3,22 @@
 //! A file that has the identity or the content of a followed text never gets here.
 
 use super::Tail;
+use super::copies::Families;
 use crate::sources::taildir::content::Format;
 use crate::sources::taildir::names;
 use crate::sources::taildir::tailed::{Name, Serial, Stage, epoch_ms};
 
 impl Tail {
     /// Whether a new file must not be read although it is named like a rotated one. If that is in doubt, it is recorded as a possible loss.
-    pub(super) fn is_neighbor(&self, serial: Serial) -> bool {
+    pub(super) fn is_neighbor(&self, serial: Serial, families: &Families) -> bool {
         let file = &self.files[&serial];
         if file.name != Name::Rotated || file.format != Format::Text || file.position.is_ignored {
             return false;
         }
         let log = &file.position.path;
         let texts = || {
-            self.files
-                .values()
-                .filter(|other| other.position.path == *log && !other.position.is_ignored)
+            let family = families.get(log).into_iter().flatten().map(|other| &self.files[other]);
+            family.filter(|other| other.position.path == *log && !other.position.is_ignored)
         };
         // A rotation ends the log's text, so its file is older than the text that the log has now.
         let listed = texts().find(|other| other.name == Name::Listed);
