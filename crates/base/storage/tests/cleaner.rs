@@ -362,6 +362,26 @@ fn a_compacted_log_rolls_for_its_greatest_lag() {
 }
 
 #[test]
+fn a_quiet_log_is_due_to_roll_when_its_first_record_is_overdue() {
+    let log = new_shared(&FaultyDisk::new(), compacted());
+    // The simulated files were last written at time 0.
+    let remaining = |idle_at_ms| log.lock().time_to_overdue_roll_ms(idle_at_ms, NOW_MS).unwrap();
+    append(&mut log.lock(), batch(1, 1, NOW_MS - 100));
+    assert_eq!(remaining(0), None);
+    let config = LogConfig {
+        max_compaction_lag_ms: 500,
+        ..compacted()
+    };
+    log.lock().update_config(config.into());
+    assert_eq!(remaining(0), Some(400));
+    log.lock().roll(NOW_MS).unwrap();
+    assert_eq!(remaining(0), Some(500), "an empty segment");
+    append(&mut log.lock(), batch(1, 1, NOW_MS - 10_000));
+    let of_old_record = [NOW_MS - 1, NOW_MS + 20, NOW_MS + 9000].map(remaining);
+    assert_eq!(of_old_record, [Some(-1), Some(20), Some(500)]);
+}
+
+#[test]
 fn with_little_memory_several_rounds_do_the_same() {
     let disk = FaultyDisk::new();
     let log = new_shared(&disk, compacted());

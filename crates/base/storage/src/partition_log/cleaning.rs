@@ -82,6 +82,25 @@ impl PartitionLog {
         Dirtiness::of(&self.segments, first_dirty, bound, &self.config, now_ms).map_err(|source| self.error("reading", source))
     }
 
+    /// The time until the active segment must be rolled for `max.compaction.lag.ms` without an append, or until that can first be
+    /// necessary if it is empty. `None` if the lag is unlimited.
+    ///
+    /// Records may arrive with old timestamps. So that each does not cause a round, a young segment must have been idle for `idle_ms`.
+    pub fn time_to_overdue_roll_ms(&self, idle_ms: i64, now_ms: i64) -> Result<Option<i64>, LogError> {
+        let (active, lag_ms) = (self.segments.active(), self.config.max_compaction_lag_ms);
+        if !self.config.compact || lag_ms == i64::MAX {
+            return Ok(None);
+        }
+        if active.size() == 0 {
+            return Ok(Some(lag_ms.max(idle_ms)));
+        }
+        let failed = |source| self.error("checking the age of", source);
+        let first_ms = active.first_timestamp().map_err(failed)?.unwrap_or(self.rolled_at_ms);
+        let idle_at_ms = self.written_ms(active).map_err(failed)?.saturating_add(idle_ms);
+        let earliest_ms = idle_at_ms.min(self.rolled_at_ms.saturating_add(lag_ms));
+        Ok(Some(first_ms.saturating_add(lag_ms).max(earliest_ms).saturating_sub(now_ms)))
+    }
+
     /// Begins a round over the range of `dirtiness`. Returns `None` if a round is running, or there is nothing to clean.
     pub fn begin_cleaning(&mut self, dirtiness: &Dirtiness, now_ms: i64) -> Option<Cleaning> {
         if self.cleaning.stop.strong_count() > 0 || self.torn || dirtiness.dirty_bytes == 0 {

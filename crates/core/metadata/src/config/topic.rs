@@ -107,7 +107,7 @@ topic_keys! {
     "local.retention.ms", ConfigKind::long_from(-2), "-2", ["log.local.retention.ms"], Support::ActedOn,
     "With tiered storage: how long a segment stays on the broker's disk; -2 uses `retention.ms`.";
     "max.compaction.lag.ms", POSITIVE_LONG, LONG_MAX, ["log.cleaner.max.compaction.lag.ms"], Support::ActedOn,
-    "Maximum time that a record stays uncompacted, once its segment has been rolled; the first record after this time rolls the segment.";
+    "Maximum time that a record stays uncompacted, also if nothing more is written to its partition.";
     "max.decompressed.message.bytes", ConfigKind::Int { min: 1, max: 2_147_483_639 }, "67108864", ["max.decompressed.message.bytes"],
     Support::Accepted("the limit is always 64 MiB, or `max.message.bytes` if that is larger"),
     "Maximum decompressed size of a compressed batch.";

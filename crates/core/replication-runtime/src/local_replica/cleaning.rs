@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use dohle_storage::{CleanError, CleanerStats, Cleaning, Dirtiness, LogConfig, PartitionLog, SharedLog};
 
@@ -29,6 +30,22 @@ impl LocalReplica {
         let ratio = dirtiness.as_ref().map_or(0.0, |(dirtiness, _)| dirtiness.ratio());
         self.cleaning.dirty_ratio.store(ratio.to_bits(), Ordering::Relaxed);
         dirtiness
+    }
+
+    /// Rolls the active segment if `max.compaction.lag.ms` requires that. Returns when to call this again, if the lag is limited. Blocks.
+    pub(crate) fn roll_if_overdue(self: &Arc<LocalReplica>, now_ms: i64, backoff: Duration) -> Option<Duration> {
+        let idle_ms = i64::try_from(backoff.as_millis()).unwrap_or(i64::MAX);
+        let found = self.inspect(|log| (log.time_to_overdue_roll_ms(idle_ms, now_ms), log.active_base_offset()));
+        let rolled = match found.ok()? {
+            (Ok(None), _) => return None,
+            (Ok(Some(remaining_ms @ 1..)), _) => return Some(Duration::from_millis(remaining_ms.unsigned_abs())),
+            (Ok(Some(_)), active) => self.roll_segment(active),
+            (Err(error), _) => Err(error),
+        };
+        if let Err(error) = rolled {
+            tracing::warn!(topic = %self.topic, partition = self.partition.0, "log cleaner: cannot roll an overdue segment: {error}");
+        }
+        Some(backoff)
     }
 
     pub(crate) fn begin_cleaning(&self, now_ms: i64) -> Option<Cleaning> {

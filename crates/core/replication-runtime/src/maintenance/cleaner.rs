@@ -207,14 +207,14 @@ impl Cleaner {
     }
 }
 
-fn check(replica: &LocalReplica, now_ms: i64, backoff: Duration) -> Next {
+fn check(replica: &Arc<LocalReplica>, now_ms: i64, backoff: Duration) -> Next {
     match replica.dirtiness(now_ms) {
-        Some((dirtiness, config)) => next_for(&dirtiness, &config, backoff),
+        Some((dirtiness, config)) => next_for(&dirtiness, &config, replica.roll_if_overdue(now_ms, backoff), backoff),
         None => Next::Idle,
     }
 }
 
-fn next_for(dirtiness: &Dirtiness, config: &LogConfig, backoff: Duration) -> Next {
+fn next_for(dirtiness: &Dirtiness, config: &LogConfig, roll_check: Option<Duration>, backoff: Duration) -> Next {
     let urgency = Urgency {
         is_overdue: dirtiness.is_overdue(),
         ratio: dirtiness.ratio(),
@@ -228,6 +228,7 @@ fn next_for(dirtiness: &Dirtiness, config: &LogConfig, backoff: Duration) -> Nex
         dirtiness.cleanable_in_ms.map(in_ms),
         dirtiness.overdue_ms.filter(|_| is_limited).map(|overdue_ms| in_ms(1 - overdue_ms)),
         dirtiness.is_blocked.then_some(backoff),
+        roll_check,
     ];
     match checks.into_iter().flatten().min() {
         // Cap the delay, because the wall clock can be changed.
@@ -368,7 +369,7 @@ mod tests {
             max_compaction_lag_ms: 1000,
             ..LogConfig::default()
         };
-        match next_for(&dirtiness, &config, Duration::from_secs(15)) {
+        match next_for(&dirtiness, &config, None, Duration::from_secs(15)) {
             Next::Clean(Urgency { is_overdue, ratio }) => format!("clean {is_overdue} {ratio}"),
             Next::Recheck(after) => format!("look after {} ms", after.as_millis()),
             Next::Idle => "rest".to_string(),
@@ -394,7 +395,7 @@ mod tests {
             overdue_ms: Some(i64::MIN),
             ..dirtiness(50)
         };
-        assert!(matches!(next_for(&overdue_never, &unlimited, Duration::ZERO), Next::Idle));
+        assert!(matches!(next_for(&overdue_never, &unlimited, None, Duration::ZERO), Next::Idle));
     }
 
     #[test]
