@@ -160,7 +160,7 @@ pub trait Scheduler: Send + Sync + fmt::Debug {
 }
 
 /// A file that stays open, and whose writes bypass the page cache and are durable when they return.
-pub trait WriteThroughFile: Send + fmt::Debug {
+pub trait WriteThroughFile: Send + Sync + fmt::Debug {
     /// Writes `data` durably. `position` and the address and length of `data` must be multiples of 4096.
     /// After an error, any of the sectors may have been written.
     fn write_at(&self, position: u64, data: &[u8]) -> io::Result<()>;

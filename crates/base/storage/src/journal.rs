@@ -12,11 +12,13 @@
 //!    on it is as if there had been no journal.
 //! 3. A log stages and revokes under its own lock, so the journal has its entries in the order of its changes.
 //! 4. A frame is written only after the previous one is durable. So only the last can be torn.
-//! 5. While the journal has entries, `meta.properties` is fenced against programs that would not replay them.
+//! 5. Blocks are reused or [erased](erasure) only below the start that both copies of the header have. Their segments are synced then.
+//! 6. While the journal has entries, `meta.properties` is fenced against programs that would not replay them.
 //!
-//! Locks are taken in this order: the log's, `ring`, `state`.
+//! Locks are taken in this order: the log's, `ring`, `erasing`, `state`.
 
 mod background;
+mod erasure;
 mod format;
 mod progress;
 mod reader;
@@ -26,8 +28,8 @@ mod ring;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dohle_protocol::id::Offset;
@@ -41,6 +43,7 @@ use crate::sync_target::unless_deleted;
 use crate::transient_error::TransientError;
 
 use background::Job;
+use erasure::{Erasure, OnDeletion, SegmentId};
 use format::Entry;
 use progress::Progress;
 use ring::Ring;
@@ -58,12 +61,15 @@ const NEW_FILE_NAME: &str = "dohle.journal.tmp";
 pub struct Journal {
     disk: Arc<DirDisk>,
     dir: PathBuf,
-    /// The journal's file. Locked during each write to it.
+    /// The journal's file. Locked during each write of a frame or header.
     ring: Mutex<Option<Ring>>,
+    /// Locked while freed frames are overwritten with zeros.
+    erasing: Mutex<()>,
     /// This lock is never held during I/O.
     state: Mutex<State>,
     /// Whether the phase is `Open`. Appends read it without the lock.
     is_open: AtomicBool,
+    on_deletion: OnceLock<OnDeletion>,
 }
 
 #[derive(Debug, Default)]
@@ -73,12 +79,15 @@ struct State {
     write_interval: Option<Duration>,
     /// The encoded entries for the next write to the journal.
     staged: Vec<u8>,
+    /// The segments of those entries.
+    staged_segments: Vec<SegmentId>,
     next_frame: u64,
     /// The logs with entries that a replay would apply, by the name of their directory.
     logs: BTreeMap<Arc<str>, JournaledLog>,
     jobs: VecDeque<Job>,
     has_worker: bool,
     checkpoint: Option<Progress>,
+    erasure: Erasure,
     /// How full the journal's circular file was after the last write.
     used_percent: u64,
     has_logged_fallback: bool,
@@ -125,8 +134,10 @@ impl Journal {
             disk,
             dir: dir.to_owned(),
             ring: Mutex::default(),
+            erasing: Mutex::default(),
             state: Mutex::default(),
             is_open: AtomicBool::new(false),
+            on_deletion: OnceLock::new(),
         })
     }
 
@@ -185,6 +196,7 @@ impl Journal {
             bytes,
         };
         entry.encode(&mut state.staged);
+        state.staged_segments.push((Arc::clone(log), base_offset));
         let journaled = state.logs.entry(Arc::clone(log)).or_insert_with(|| JournaledLog {
             first_segment: base_offset,
             last_segment: base_offset,
@@ -233,6 +245,7 @@ impl Journal {
         self.state.lock().phase = Phase::Off;
         self.is_open.store(false, Ordering::Release);
         self.sync_file_system()?;
+        let _erasing = self.lock_unless_hung(&self.erasing)?;
         // Close the file first, so that removing it frees its space.
         *ring = None;
         self.or_offline("removing the journal", || remove(&*self.disk, &self.dir))?;
@@ -248,10 +261,10 @@ impl Journal {
         self.check_online()?;
         // The journal is closed, and closing it has synced the segments.
         let Some(ring) = ring.as_mut() else { return Ok(()) };
-        let mut entries = {
+        let (mut entries, segments) = {
             let mut state = self.state.lock();
             state.next_frame += 1;
-            std::mem::take(&mut state.staged)
+            (std::mem::take(&mut state.staged), std::mem::take(&mut state.staged_segments))
         };
         if let Some(revocation) = revocation {
             revocation.encode(&mut entries);
@@ -264,9 +277,13 @@ impl Journal {
             self.sync_file_system()?;
             self.or_offline("writing the journal", || ring.free_before(ring.end()))?;
         }
+        if ring.reaches_zeros(entries.len()) {
+            drop(self.lock_unless_hung(&self.erasing)?);
+        }
         self.or_offline("writing the journal", || ring.append(&entries, revocation.is_some()))?;
         let mut state = self.state.lock();
         state.write_count += 1;
+        state.erasure.on_frame(segments, ring.end(), ring.reused_before());
         state.plan_checkpoint(ring);
         self.start_worker(state);
         Ok(())
@@ -305,12 +322,16 @@ impl Journal {
         result.inspect_err(|error| self.disk.fail(error))
     }
 
-    /// Locks the ring. Fails if the disk hangs, because the thread that holds the lock may never return from its write.
     fn lock_ring(&self) -> io::Result<MutexGuard<'_, Option<Ring>>> {
+        self.lock_unless_hung(&self.ring)
+    }
+
+    /// Fails if the disk hangs, because the thread that holds the lock may never return from its write.
+    fn lock_unless_hung<'a, T>(&self, mutex: &'a Mutex<T>) -> io::Result<MutexGuard<'a, T>> {
         loop {
             self.disk.watchdog().check_not_abandoned()?;
-            if let Some(ring) = self.ring.try_lock_for(limits::WATCHDOG_TICK) {
-                return Ok(ring);
+            if let Some(guard) = mutex.try_lock_for(limits::WATCHDOG_TICK) {
+                return Ok(guard);
             }
         }
     }

@@ -70,8 +70,11 @@ pub const JOURNAL_UNSYNCED_BYTES_MAX: usize = 1 << 20;
 
 pub const JOURNAL_BYTES_MIN: u64 = 64 << 10;
 
-/// A new journal is filled with zeros in writes of this size.
+/// A new journal is filled with zeros, and deleted records are erased from it, in writes of this size.
 pub const JOURNAL_FILL_BYTES: u64 = 256 << 10;
+
+/// An erasure pauses after each write for as long as that took, but no longer than this.
+pub const JOURNAL_ERASE_PAUSE_MAX: Duration = Duration::from_millis(10);
 
 /// A journal is created only if this multiple of its size is free.
 pub const JOURNAL_FREE_SPACE_FACTOR: u64 = 4;

@@ -1,6 +1,7 @@
 //! Tests of the journal: the cost of a commit, and the state after each kind of failure.
 
 pub(crate) mod directory;
+mod erasure;
 mod power_cuts;
 
 use std::io::ErrorKind;

@@ -75,6 +75,9 @@ pub const FLUSH_INTERVAL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// The bytes assumed to become readable after a transaction marker. No `min_bytes` is larger, so every waiting fetch wakes and rechecks.
 pub(crate) const READABLE_BYTES_AFTER_MARKER: u64 = i32::MAX as u64;
 
+/// Deleted records are erased from a journal this long after the first deletion. Later ones share that erasure, which bounds its cost.
+pub(crate) const JOURNAL_ERASE_DELAY: Duration = Duration::from_secs(10);
+
 /// The log cleaner rechecks a log after this long at the latest, even if its deadline is later.
 pub(crate) const CLEANER_RECHECK_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 

@@ -1,4 +1,4 @@
-//! The journal's background work: creates the file, syncs journaled segments, and completes checkpoints.
+//! The journal's background work: creates the file, syncs journaled segments, completes checkpoints, and erases.
 //!
 //! One worker runs the jobs in order. It issues one small I/O at a time, so that a commit never queues behind much of it.
 
@@ -25,6 +25,8 @@ pub(super) enum Job {
     SyncFileSystem,
     /// Frees the part of the journal that the checkpoint covers. The tasks queued before this one have synced its segments.
     Complete(Checkpoint),
+    /// The next step of the erasure.
+    Erase,
 }
 
 /// The end of the journal when a checkpoint began. Everything before it can be freed once the segments are synced.
@@ -46,14 +48,35 @@ impl State {
     pub(super) fn plan_checkpoint(&mut self, ring: &Ring) {
         self.used_percent = ring.used_percent();
         if self.used_percent >= progress::BEGIN_PERCENT && self.checkpoint.is_none() {
-            let unsynced = self.logs.values_mut().filter(|log| log.unsynced_bytes > 0);
-            self.jobs.extend(unsynced.map(JournaledLog::sync_job));
+            self.queue_segment_syncs();
         } else if self.used_percent >= progress::SYNCFS_PERCENT && self.jobs.len() >= limits::SYNCFS_FROM_LOGS {
-            self.jobs.clear();
-            self.jobs.push_back(Job::SyncFileSystem);
+            self.replace_syncs_with_syncfs();
         } else {
             return;
         }
+        self.queue_completion(ring);
+    }
+
+    /// Frees the whole journal as soon as possible, however full it is.
+    pub(super) fn begin_checkpoint_now(&mut self, ring: &Ring) {
+        self.queue_segment_syncs();
+        if self.jobs.len() >= limits::SYNCFS_FROM_LOGS {
+            self.replace_syncs_with_syncfs();
+        }
+        self.queue_completion(ring);
+    }
+
+    fn queue_segment_syncs(&mut self) {
+        let unsynced = self.logs.values_mut().filter(|log| log.unsynced_bytes > 0);
+        self.jobs.extend(unsynced.map(JournaledLog::sync_job));
+    }
+
+    fn replace_syncs_with_syncfs(&mut self) {
+        self.jobs.retain(|job| matches!(job, Job::Erase));
+        self.jobs.push_front(Job::SyncFileSystem);
+    }
+
+    fn queue_completion(&mut self, ring: &Ring) {
         self.jobs.push_back(Job::Complete(self.checkpoint_at_end(ring)));
         self.checkpoint = Some(Progress::new(self.jobs.len()));
     }
@@ -145,16 +168,20 @@ impl Journal {
                 let _ = self.sync_closed_segments().and_then(|()| self.complete(checkpoint));
                 self.state.lock().checkpoint = None;
             }
+            Job::Erase => return Some(self.continue_erasure()),
         }
         let state = &mut *self.state.lock();
-        let checkpoint = state.checkpoint.as_mut();
+        // An erasure has a deadline, and waits for these jobs.
+        let checkpoint = state.checkpoint.as_mut().filter(|_| !state.erasure.is_running());
         Some(checkpoint.map_or(Duration::ZERO, |progress| progress.advance(started.elapsed(), state.used_percent)))
     }
 
     fn complete(&self, checkpoint: Checkpoint) -> io::Result<()> {
         if let Some(ring) = self.lock_ring()?.as_mut() {
             self.or_offline("writing the journal", || ring.free_before(checkpoint.lsn))?;
-            self.state.lock().logs.retain(|_, log| log.last_frame >= checkpoint.next_frame);
+            let mut state = self.state.lock();
+            state.logs.retain(|_, log| log.last_frame >= checkpoint.next_frame);
+            state.erasure.prune();
         }
         Ok(())
     }

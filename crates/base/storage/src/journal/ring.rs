@@ -1,7 +1,9 @@
 //! Writes the journal's file.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
+use std::sync::Arc;
 
 use uuid::Uuid;
 
@@ -12,12 +14,34 @@ use crate::limits;
 /// The journal's file. The frames from `header.start` to `end` are live, and `end - header.start <= header.ring_bytes`.
 #[derive(Debug)]
 pub(super) struct Ring {
-    file: Box<dyn WriteThroughFile>,
+    file: Arc<dyn WriteThroughFile>,
     header: Header,
     end: u64,
     revocations_end: u64,
     /// How many bytes of the new file have been filled with zeros.
     filled_bytes: u64,
+    /// The LSN of the blocks that were last reserved for zeros.
+    zeros_lsn: Option<u64>,
+}
+
+/// A write of zeros, which needs no access to the ring.
+pub(super) struct Zeros {
+    file: Arc<dyn WriteThroughFile>,
+    pub(super) lsn: u64,
+    position: u64,
+    length: u64,
+}
+
+impl Zeros {
+    pub(super) fn write(&self) -> io::Result<()> {
+        write_zeros(&*self.file, self.position, self.length)
+    }
+}
+
+fn write_zeros(file: &dyn WriteThroughFile, position: u64, length: u64) -> io::Result<()> {
+    let mut zeros = format::aligned(length as usize);
+    zeros.resize(length as usize, 0);
+    file.write_at(position, &zeros)
 }
 
 impl Ring {
@@ -25,7 +49,7 @@ impl Ring {
     pub(super) fn create(disk: &dyn Disk, path: &Path, file_bytes: u64) -> io::Result<Ring> {
         let file_bytes = file_bytes / BLOCK * BLOCK;
         Ok(Ring {
-            file: disk.create_write_through(path, file_bytes)?,
+            file: disk.create_write_through(path, file_bytes)?.into(),
             header: Header {
                 id: Uuid::new_v4().as_u64_pair().1,
                 ring_bytes: file_bytes - RING_POSITION,
@@ -34,6 +58,7 @@ impl Ring {
             end: 0,
             revocations_end: 0,
             filled_bytes: 0,
+            zeros_lsn: None,
         })
     }
 
@@ -44,9 +69,7 @@ impl Ring {
         if length == 0 {
             return self.write_header(self.header).map(|()| true);
         }
-        let mut zeros = format::aligned(length as usize);
-        zeros.resize(length as usize, 0);
-        self.file.write_at(self.filled_bytes, &zeros)?;
+        write_zeros(&*self.file, self.filled_bytes, length)?;
         self.filled_bytes += length;
         Ok(false)
     }
@@ -62,7 +85,44 @@ impl Ring {
 
     /// Whether the ring has space for a frame with `entry_bytes`, and for an empty frame after it.
     pub(super) fn has_capacity(&self, entry_bytes: usize) -> bool {
-        self.end + Frame::size(entry_bytes) as u64 + BLOCK <= self.header.start + self.header.ring_bytes
+        !self.would_reuse(self.header.start, entry_bytes)
+    }
+
+    /// Whether an append of `entry_bytes` has to wait until the reserved zeros are written.
+    pub(super) fn reaches_zeros(&self, entry_bytes: usize) -> bool {
+        self.zeros_lsn.is_some_and(|lsn| self.would_reuse(lsn, entry_bytes))
+    }
+
+    /// Whether an append of `entry_bytes` may overwrite a block that was written at `lsn` or later.
+    fn would_reuse(&self, lsn: u64, entry_bytes: usize) -> bool {
+        self.end + Frame::size(entry_bytes) as u64 + BLOCK > lsn + self.header.ring_bytes
+    }
+
+    /// Later frames have overwritten everything before this LSN.
+    pub(super) fn reused_before(&self) -> u64 {
+        self.end.saturating_sub(self.header.ring_bytes)
+    }
+
+    /// Whether no replay needs the frames before `lsn`.
+    pub(super) fn is_freed(&self, lsn: u64) -> bool {
+        lsn <= self.header.start
+    }
+
+    /// Reserves the last blocks of `freed` for one write of zeros.
+    pub(super) fn reserve_for_zeros(&mut self, freed: Range<u64>) -> Zeros {
+        assert!(
+            self.reused_before() <= freed.start && self.is_freed(freed.end),
+            "a live frame is never erased"
+        );
+        let lap_start = (freed.end - 1) / self.header.ring_bytes * self.header.ring_bytes;
+        let lsn = freed.end.saturating_sub(limits::JOURNAL_FILL_BYTES).max(freed.start).max(lap_start);
+        self.zeros_lsn = Some(lsn);
+        Zeros {
+            file: Arc::clone(&self.file),
+            lsn,
+            position: self.header.locate(lsn, 0).0,
+            length: freed.end - lsn,
+        }
     }
 
     /// Writes `entries` to the journal durably. After an error nothing more may be written.
@@ -96,7 +156,7 @@ impl Ring {
 
     /// Frees the journal before the position `lsn`. The segments of those entries have been synced.
     pub(super) fn free_before(&mut self, lsn: u64) -> io::Result<()> {
-        if lsn <= self.header.start {
+        if self.is_freed(lsn) {
             return Ok(());
         }
         self.write_header(Header { start: lsn, ..self.header })

@@ -95,8 +95,18 @@ impl PartitionLog {
         let Some(Journaling { journal, name, .. }) = &self.journaling else {
             return Ok(());
         };
-        let revoked = journal.revoke(name, self.segments[index].base_offset());
+        let through = self.segments[index].base_offset();
+        let revoked = journal.revoke(name, through);
+        // The revocation has written what was staged, so the journal knows all frames of these segments.
+        self.erase_journaled(through);
         revoked.map_err(|source| self.error("revoking the journal entries of", source))
+    }
+
+    /// Has the journal's copies of the segments with base offsets up to `through` overwritten soon.
+    pub(super) fn erase_journaled(&self, through: Offset) {
+        if let Some(Journaling { journal, name, .. }) = &self.journaling {
+            journal.note_deletion(name, through);
+        }
     }
 
     /// The buffered appends, if they have been written to the page cache and are the log's only unsynced change.

@@ -14,6 +14,9 @@ impl PartitionLog {
     /// The next [`PartitionLog::apply_retention`] deletes the segments below it.
     pub fn delete_records_before(&mut self, offset: Offset) -> Offset {
         assert!(offset <= self.log_end, "{offset} is beyond the end {}", self.log_end);
+        if offset > self.log_start {
+            self.erase_journaled(offset - 1);
+        }
         self.tiered.start = self.tiered.start.max(offset);
         self.raise_local_start(offset);
         self.earliest_offset()

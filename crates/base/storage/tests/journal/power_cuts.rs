@@ -31,6 +31,8 @@ enum Action {
     Compact,
     /// Recreates the log with the same name and topic id, as when a partition moves away and back.
     Recreate,
+    /// Starts to erase deleted records from the journal.
+    Erase,
 }
 
 fn action() -> impl Strategy<Value = Action> {
@@ -44,6 +46,7 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (0i64..2).prop_map(Action::DeleteRecords),
         2 => Just(Action::Compact),
         1 => Just(Action::Recreate),
+        5 => Just(Action::Erase),
     ]
 }
 
@@ -93,6 +96,7 @@ impl Model {
             }
             Action::Step(choice) => _ = directory.steps.run(choice),
             Action::Drain => directory.committer.drain(),
+            Action::Erase => directory.dir.journal().erase_deleted(),
             Action::Roll => log.lock().roll(NOW_MS)?,
             Action::Truncate(count) if end - count >= start => {
                 self.remove(|record| record.0 >= end.0 - count);

@@ -154,12 +154,19 @@ impl LogDirectory {
         self.disk().refuses_records() || last.is_some_and(|last| last.elapsed() < limits::DISK_FULL_BACKOFF)
     }
 
-    /// Notifies housekeeping whenever the directory starts or stops rejecting writes.
+    /// Notifies housekeeping whenever the directory starts or stops rejecting writes, or its journal holds deleted records.
     pub(crate) fn watch_disk(self: &Arc<LogDirectory>, services: &Arc<ReplicaServices>) {
         let (this, weak_services) = (Arc::downgrade(self), Arc::downgrade(services));
         self.disk().on_change(move || {
             if let (Some(this), Some(services)) = (this.upgrade(), weak_services.upgrade()) {
                 this.schedule_recovery_check(&services);
+            }
+        });
+        let (journal, weak_services) = (Arc::downgrade(self.dir.journal()), Arc::downgrade(services));
+        self.dir.journal().on_deletion(move || {
+            if let Some(services) = weak_services.upgrade() {
+                let task = Task::EraseJournal(journal.clone());
+                services.schedule.add(Instant::now() + limits::JOURNAL_ERASE_DELAY, task);
             }
         });
         if self.disk().refuses_records() {

@@ -49,6 +49,11 @@ async fn run_due_tasks(broker: Arc<ReplicaNode>, stop: CancellationToken) {
                     broker.services.schedule.add(due, Task::DropTail(replica));
                 }
             }
+            Task::EraseJournal(journal) => {
+                if let Some(journal) = journal.upgrade() {
+                    journal.erase_deleted();
+                }
+            }
             blocking => {
                 let broker = Arc::clone(&broker);
                 // The other maintenance tasks wait meanwhile. That is acceptable: blocking tasks are rare, and short for their interval.
@@ -106,7 +111,7 @@ fn run_blocking(broker: &Arc<ReplicaNode>, task: Task) {
             plan_producer_expiration(broker);
         }
         Task::ProducerEviction => broker.services.evict_producers(),
-        Task::Flush(_) | Task::DropTail(_) | Task::CheckTransactions(_) => unreachable!("not a blocking task"),
+        Task::Flush(_) | Task::DropTail(_) | Task::CheckTransactions(_) | Task::EraseJournal(_) => unreachable!("not a blocking task"),
     }
 }
 

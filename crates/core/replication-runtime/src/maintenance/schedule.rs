@@ -5,6 +5,7 @@ use std::collections::BinaryHeap;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
+use dohle_storage::Journal;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -19,6 +20,8 @@ pub(crate) enum Task {
     /// Empty the tail cache if nothing was appended for a while.
     DropTail(Weak<LocalReplica>),
     CheckTransactions(Weak<LocalReplica>),
+    /// Start to overwrite the deleted records in a journal.
+    EraseJournal(Weak<Journal>),
     Checkpoint(Weak<LogDirectory>),
     /// Try to free space in a directory that rejects writes, or resume its replicas if it accepts writes again.
     Recover(Weak<LogDirectory>),
