@@ -23,6 +23,7 @@ from confluent_kafka import Producer
 from harness.certificates import Authority
 from harness.changes import example_changes
 from harness.consumer_thread import ConsumerThread
+from harness.journal import JOURNAL, SMALL_JOURNAL_BYTES
 from harness.load import QUIET
 from harness.manual import TIMEOUT_S, Machine, Page, Process, Site, blocks_of, check_stays_in_test, wait_until
 from harness.node import ROOT
@@ -377,6 +378,28 @@ def topic_policies(page: Page, site: Site) -> None:
     for block in ("max.partitions", "--create", "protected=", "--delete --topic", "--delete-config"):
         site["one"].run(page[block])
     site["one"].run("dohle topics --bootstrap-server $B --delete --topic events")
+
+
+@scenario("docs/operating/threat-model.md")
+def erasure(page: Page, site: Site) -> None:
+    one, secret = site["one"], "alice@example.com"
+    prompt = ("log.cleaner.backoff.ms=100", "log.retention.check.interval.ms=100", "log.segment.delete.delay.ms=100")
+    start_node(site, "log.dirs=/var/lib/dohle", f"log.journal.bytes={SMALL_JOURNAL_BYTES}", *prompt)
+    one.run("dohle topics --bootstrap-server $B --create --topic customers --config cleanup.policy=compact")
+    producer = Producer({"bootstrap.servers": site.variables["B"], **QUIET})
+
+    def files_with(text: str) -> set[str]:
+        return {path.name for path in (one.folder / "var/lib/dohle").rglob("*") if path.is_file() and text.encode() in path.read_bytes()}
+
+    def is_journaled() -> bool:
+        producer.produce("customers", secret, "alice")
+        producer.produce("customers", "bob@example.com", "bob")
+        return producer.flush(TIMEOUT_S) == 0 and JOURNAL in files_with(secret)
+
+    poll("the value is in the journal", is_journaled, TIMEOUT_S, ignoring=(FileNotFoundError,))
+    one.run(page["dohle produce"].replace("=3600000", "=1000"))
+    poll("the value is in no file", lambda: not files_with(secret), TIMEOUT_S, ignoring=(FileNotFoundError,))
+    one.run("dohle console-consumer --bootstrap-server $B --topic customers --partition 0 --offset earliest --max-messages 1", expect="bob@")
 
 
 @scenario("docs/operating/audit-log.md")
