@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use clap::Args;
 use dohle_client::Properties;
 use dohle_registry_client::{RegistryClient, RegistrySettings};
 use dohle_schema::{JsonStyle, SchemaType};
@@ -11,6 +12,32 @@ use crate::arguments::{UsageError, usage};
 
 pub(crate) const URL_KEY: &str = "schema.registry.url";
 const DEFAULT_URL: &str = "http://localhost:8081";
+
+/// The cluster whose registry is at [`DEFAULT_URL`].
+const DEFAULT_CLUSTER: [&str; 3] = ["localhost:9092", "127.0.0.1:9092", "[::1]:9092"];
+
+/// Which registry to ask.
+#[derive(Debug, Args)]
+pub(crate) struct RegistryArgs {
+    /// The schema registry [default: schema.registry.url of the profile or of --command-config; for the cluster at localhost:9092,
+    /// http://localhost:8081]
+    #[arg(long, global = true, value_name = "URL,...")]
+    schema_registry: Option<String>,
+}
+
+impl RegistryArgs {
+    /// Takes the registry's settings out of `kafka`, which must have its `bootstrap.servers` by now. `None` if nothing names a registry
+    /// and the cluster is not the default one. Nothing is sent yet.
+    pub(crate) fn client(&self, kafka: &mut Properties) -> anyhow::Result<Option<RegistryClient>> {
+        let mut own = Properties::default();
+        if let Some(url) = &self.schema_registry {
+            own.set(URL_KEY, url.as_str());
+        }
+        let is_default = |server| DEFAULT_CLUSTER.contains(&server);
+        let has_default = dohle_text::setting::list(kafka.get("bootstrap.servers").unwrap_or_default()).any(is_default);
+        optional_client(&own, kafka, has_default)
+    }
+}
 
 /// The beginning of a tool's name, that of its Java classes, and the type of its schemas.
 const FORMATS: [(&str, &str, SchemaType); 3] = [
@@ -54,10 +81,18 @@ pub(crate) fn type_of_file(file: &Path) -> Option<SchemaType> {
 
 /// Each setting comes from `own`, or else is taken out of `kafka`, the settings for the cluster.
 pub(crate) fn registry_client(own: &Properties, kafka: &mut Properties) -> anyhow::Result<RegistryClient> {
+    match optional_client(own, kafka, true)? {
+        Some(client) => Ok(client),
+        None => usage(format!("{URL_KEY} is not set")),
+    }
+}
+
+fn optional_client(own: &Properties, kafka: &mut Properties, has_default: bool) -> anyhow::Result<Option<RegistryClient>> {
     let cluster = kafka.clone();
     let mut setting = |key: &str| own.get(key).map(str::to_owned).or(kafka.remove(key));
-    let mut with_default = |key: &str| setting(key).or((key == URL_KEY).then(|| DEFAULT_URL.to_owned()));
-    let client = RegistrySettings::read(&mut with_default, &cluster).and_then(|settings| settings.client());
+    let mut with_default = |key: &str| setting(key).or((key == URL_KEY && has_default).then(|| DEFAULT_URL.to_owned()));
+    let settings = RegistrySettings::read(&mut with_default, &cluster);
+    let client = settings.and_then(|settings| settings.has_url().then(|| settings.client()).transpose());
     Ok(client.map_err(|error| UsageError(error.to_string()))?)
 }
 

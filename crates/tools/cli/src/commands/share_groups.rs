@@ -24,7 +24,7 @@ use crate::group_tools::reset::{self, Target};
 use crate::group_tools::{ActionArgs, check_conflicts, delete, list, write_error};
 use crate::input_file::read_text;
 use crate::output::{stderr, stdout};
-use crate::time_text::parse_datetime_ms;
+use crate::time_text::parse_time_ms;
 
 mod describe;
 
@@ -155,7 +155,7 @@ fn check(args: &ShareGroupsArgs) -> anyhow::Result<()> {
 async fn reset_offsets(admin: &Admin, args: &ShareGroupsArgs, out: &mut impl Write) -> anyhow::Result<()> {
     let (ids, id) = (&args.action.group, &args.action.group[0]);
     let target = match (&args.to_datetime, &args.from_file) {
-        (Some(text), _) => Target::Time(parse_datetime_ms(text)?),
+        (Some(text), _) => Target::Time(parse_time_ms(text)?),
         (_, Some(file)) => Target::File(parse_plan(&read_text(file)?, Some(id))?),
         _ if args.to_earliest => Target::Earliest,
         _ if args.to_current => Target::Current,

@@ -20,7 +20,7 @@ use crate::group_tools::plan_file::parse_plan;
 use crate::group_tools::reset::{Offsets, Target, commit, new_offsets};
 use crate::input_file::read_text;
 use crate::output::stdout;
-use crate::time_text::{parse_datetime_ms, parse_duration_ms};
+use crate::time_text::{parse_duration_ms, parse_time_ms};
 
 /// Reset a stopped Kafka Streams application, so that it processes its input again. Its local state must be deleted as well.
 #[derive(Debug, Parser)]
@@ -90,7 +90,7 @@ impl Position {
         } else if let Some(by) = self.shift_by {
             Target::ShiftBy(by)
         } else if let Some(text) = &self.to_datetime {
-            Target::Time(parse_datetime_ms(text)?)
+            Target::Time(parse_time_ms(text)?)
         } else if let Some(text) = &self.by_duration {
             Target::Time(now_ms().saturating_sub(parse_duration_ms(text)?))
         } else if let Some(file) = &self.from_file {

@@ -21,7 +21,7 @@ use crate::arguments::usage;
 use crate::input_file::read_text;
 use crate::limits::COMMITS_AT_ONCE;
 use crate::listing::{Listing, row};
-use crate::time_text::{parse_datetime_ms, parse_duration_ms};
+use crate::time_text::{parse_duration_ms, parse_time_ms};
 
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
@@ -144,7 +144,7 @@ impl Target {
             return Ok(Target::ShiftBy(by));
         }
         if let Some(text) = &args.to_datetime {
-            return Ok(Target::Time(parse_datetime_ms(text)?));
+            return Ok(Target::Time(parse_time_ms(text)?));
         }
         if let Some(text) = &args.by_duration {
             return Ok(Target::Time(now_ms.saturating_sub(parse_duration_ms(text)?)));

@@ -9,7 +9,7 @@ use dohle_protocol::messages::alter_mirror::Setting;
 
 use crate::connect::ServerArgs;
 use crate::listing::Format;
-use crate::time_text::parse_datetime_ms;
+use crate::time_text::parse_time_ms;
 
 /// Copy a Kafka or Dohle cluster with the same offsets, and switch over. --bootstrap-server is the destination. Every command can be
 /// interrupted and repeated.
@@ -199,7 +199,7 @@ pub(super) struct Create {
     #[arg(long)]
     pub(super) no_quotas: bool,
     /// Leave out older records, except in compacted topics
-    #[arg(long, value_name = "YYYY-MM-DDThh:mm:ss.sss", value_parser = parse_datetime_ms, conflicts_with = "failback")]
+    #[arg(long, value_name = "YYYY-MM-DDThh:mm:ss.sss", value_parser = parse_time_ms, conflicts_with = "failback")]
     pub(super) start_time: Option<i64>,
     /// Of the copies; by default the source's, but at most the number of brokers
     #[arg(long, value_name = "N", value_parser = value_parser!(i16).range(1..))]
