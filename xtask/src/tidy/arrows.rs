@@ -472,9 +472,21 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         &["dohle-client", "dohle-mirror", "dohle-protocol", "dohle-service", "dohle-text"],
     ),
     (
+        "dohle-records",
+        &[
+            "dohle-client",
+            "dohle-coordinator-json",
+            "dohle-protocol",
+            "dohle-registry-client",
+            "dohle-schema",
+            "dohle-text",
+        ],
+    ),
+    (
         "dohle-cli",
         &[
             "dohle-diagnosis",
+            "dohle-records",
             "dohle-supervisor",
             "dohle-kerberos",
             "dohle-balancer",
@@ -500,6 +512,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "dohle-audit",
             "dohle-diagnosis",
+            "dohle-records",
             "dohle-mirror",
             "dohle-registry-client",
             "dohle-schema",
