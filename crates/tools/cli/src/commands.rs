@@ -12,6 +12,7 @@ pub(crate) mod configs;
 pub(crate) mod console_consumer;
 pub(crate) mod console_producer;
 pub(crate) mod console_share_consumer;
+pub(crate) mod consume;
 pub(crate) mod consumer_groups;
 pub(crate) mod consumer_perf_test;
 pub(crate) mod delegation_tokens;

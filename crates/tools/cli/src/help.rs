@@ -25,6 +25,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Topics and records",
         &[
             "topics",
+            "consume",
             "console-producer",
             "console-consumer",
             "console-share-consumer",
@@ -90,8 +91,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
 ];
 
 /// Words of other programs, and ours for the same.
-const SYNONYMS: [(&str, &str); 6] = [
-    ("consume", "console-consumer"),
+const SYNONYMS: [(&str, &str); 5] = [
     ("health", "status"),
     ("produce", "console-producer"),
     ("run", "start"),

@@ -40,6 +40,11 @@ pub(crate) const TOOLS: &[Tool] = &[
         run: commands::topics::run,
     },
     Tool {
+        name: "consume",
+        about: "print the records of a topic: all, a range, the last ones or those that match",
+        run: commands::consume::run,
+    },
+    Tool {
         name: "apply",
         about: "apply topics, configurations, ACLs and quotas from a file",
         run: commands::apply::run,

@@ -1,3 +1,20 @@
 //! The records of a topic, as `dohle consume`, `dohle produce` and the console read and write them.
 //!
+//! To read, [`bounds`] finds the offsets of a range, and [`reader`] runs a [`scan`] over them. Its [`printer`] passes each record through
+//! [`decoding`] and the [`filter`], and writes its [`line`](mod@line). What could not be read is [`missing`].
+//!
 //! The crate is a client of any cluster. It must not know the broker, terminals or HTTP servers.
+
+pub mod bounds;
+pub mod decoding;
+mod field_filter;
+pub mod filter;
+mod json_escapes;
+mod latest;
+pub mod limits;
+pub mod line;
+pub mod missing;
+mod newest;
+pub mod printer;
+pub mod reader;
+pub mod scan;

@@ -20,9 +20,10 @@ use crate::limits::AUDITED_BODY_BYTES_MAX;
 use crate::proxy::Proxy;
 
 /// The routes that change nothing, or only write records, although their method is not GET. Any other such route is recorded.
-const NOT_ADMINISTRATIVE: [&str; 7] = [
+const NOT_ADMINISTRATIVE: [&str; 8] = [
     "/v3/clusters/{cluster}/topics/{topic}/records",
     "/v3/clusters/{cluster}/topics/{topic}/records:batch",
+    "/api/download",
     "/api/messages",
     "/api/records/copy",
     "/api/records/encode",

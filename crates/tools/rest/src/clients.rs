@@ -45,8 +45,11 @@ impl Clients {
 
     /// A consumer with these settings. All share connections, and what is known of the cluster.
     pub(crate) async fn consumer(&self, config: ConsumerConfig) -> Result<Consumer, ClientError> {
-        let cluster = self.reached(&self.consumers, &self.settings.consumer_connection).await?;
-        Ok(Consumer::new(cluster.clone(), config))
+        Ok(Consumer::new(self.consumer_cluster().await?, config))
+    }
+
+    pub(crate) async fn consumer_cluster(&self) -> Result<Arc<Cluster>, ClientError> {
+        self.reached(&self.consumers, &self.settings.consumer_connection).await.cloned()
     }
 
     /// Requests that come while another one connects wait for it, but each no longer than it would wait itself.

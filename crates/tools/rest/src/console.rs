@@ -22,15 +22,14 @@ mod balancer;
 mod cluster;
 mod decoding;
 mod diagnosis;
+mod download;
 mod fault_tolerance;
-mod field_filter;
 mod files;
 mod group_list;
 mod groups;
 mod guard;
 mod gzip;
 mod history;
-mod json_escapes;
 mod messages;
 mod mirrors;
 mod outages;
@@ -101,7 +100,10 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/traffic", get(boxed(traffic::get)))
         .route("/api/uploads", get(boxed(uploads::get)))
         .layer(middleware::from_fn(gzip::compress));
-    let mut calls = own.route("/api/bytes", get(boxed(messages::bytes))).merge(v3);
+    let mut calls = own
+        .route("/api/bytes", get(boxed(messages::bytes)))
+        .route("/api/download", post(boxed(download::stream)))
+        .merge(v3);
     if proxy.config.is_read_only {
         calls = calls.route_layer(middleware::from_fn(guard::only_reads));
     }

@@ -180,9 +180,6 @@ pub const CONSOLE_SCHEMA_LOOKUPS_MAX: usize = 500;
 /// After so long without a schema, the console shows the messages undecoded.
 pub const CONSOLE_SCHEMA_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Of the console's filter on the fields of values.
-pub const CONSOLE_FIELD_FILTER_BYTES_MAX: usize = 4096;
-
 /// Transactional ids that the console lists, the open ones first; it counts all.
 pub const CONSOLE_TRANSACTIONS_MAX: usize = 10_000;
 
@@ -210,8 +207,8 @@ pub const CONSOLE_VOTER_SILENCE: Duration = Duration::from_secs(5);
 /// The largest key or value that the console decodes, or filters by its fields.
 pub const CONSOLE_DECODED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// How much of each key, value and header a page of a download has. The browser fetches larger records one by one.
-pub const CONSOLE_DOWNLOAD_PREVIEW_BYTES: usize = 32 * 1024;
+/// A download ends once it has this size: the browser holds all of it before it saves the file.
+pub const CONSOLE_DOWNLOAD_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
 /// Groups in one page of the console's list.
 pub(crate) const CONSOLE_GROUPS_PAGE_MAX: usize = 1000;

@@ -13,12 +13,13 @@ use dohle_protocol::acl::Operation;
 use dohle_protocol::consumer_protocol::ConsumerProtocolAssignment;
 use dohle_protocol::coordinator_records::{GroupMetadataValue, GroupRecord};
 use dohle_protocol::placement::partition_of;
+use dohle_records::scan::Stretches;
 use dohle_service::clock::now_ms;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::groups::{self, lag};
-use super::scan::{Scan, Stretches};
+use super::scan::{Extent, TimedScan};
 use super::topics::{self, offsets, with_leader};
 use crate::caller::Caller;
 use crate::error::RestError;
@@ -56,7 +57,7 @@ pub(super) async fn get(caller: Caller, Parameters(wanted): Parameters<Wanted>) 
     let (start, end) = start.zip(end).ok_or_else(unread)?;
     let start = start.max(wanted.from.unwrap_or(0)).max(end - CONSOLE_HISTORY_RECORDS_MAX);
     let stretch = Stretches::from([(index, start..end)]);
-    let mut scan = Scan::begin(&caller, topic.name, stretch, ReadCommitted, CLUSTER_WAIT_MAX).await?;
+    let mut scan = TimedScan::begin(&caller, &topic, stretch, ReadCommitted, Extent::All, CLUSTER_WAIT_MAX).await?;
     let mut past = Past::default();
     while let Some(records) = scan.next().await? {
         records.into_iter().for_each(|record| past.note(&wanted.group, record));

@@ -5,32 +5,32 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dohle_client::admin::offsets::at;
+use dohle_client::cluster_metadata::Topic;
 use dohle_client::config::IsolationLevel;
 use dohle_client::{Admin, ConsumerRecord, TopicPartition};
-use memchr::memmem;
+use dohle_records::decoding::{Decoded, Format, Part};
+use dohle_records::filter::Filter;
+use dohle_records::scan::Stretches;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::decoding::{Decoded, Decoder, Format, Part};
-use super::field_filter::{DeclaredNames, FieldFilter};
-use super::json_escapes::unescaped;
+use super::decoding::Checker;
 use super::preview::{Preview, shown};
-use super::scan::{Scan, Stretches};
+use super::scan::{Extent, TimedScan};
 use super::search::{Found, Search};
 use super::topics::{describe, offsets, with_leader};
 use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
-use crate::limits::{
-    CLUSTER_WAIT_MAX, CONSOLE_DECODED_BYTES_MAX, CONSOLE_DOWNLOAD_PREVIEW_BYTES, CONSOLE_PAGE_MAX, CONSOLE_PREVIEW_BYTES, CONSOLE_STEP_TIME,
-};
+use crate::limits::{CLUSTER_WAIT_MAX, CONSOLE_PAGE_MAX, CONSOLE_STEP_TIME};
 use crate::response::{Parameters, RestResult, json, records};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Query {
+pub(super) struct Query {
     topic: String,
+    #[serde(default)]
     count: usize,
     #[serde(default)]
     newest_first: bool,
@@ -49,10 +49,10 @@ struct Query {
     /// Conditions on the value's JSON.
     fields: Option<String>,
     #[serde(default)]
-    key_format: Format,
+    pub(super) key_format: Format,
     #[serde(default)]
-    value_format: Format,
-    /// More of each record is returned, and most if `count` is 1.
+    pub(super) value_format: Format,
+    /// The matches are not checked against their JSON Schemas.
     #[serde(default)]
     is_download: bool,
     /// As the answer to the step before has them.
@@ -63,57 +63,49 @@ struct Query {
 /// One step. The answer says what is `left`, and the `span` that the next step has time for.
 pub(super) async fn find(caller: Caller, body: RequestBody) -> RestResult {
     let query: Query = body.parse()?;
-    if !(1..=CONSOLE_PAGE_MAX).contains(&query.count) || query.span == Some(0) || query.time_ms.is_some_and(|time| time < 0) {
-        let allowed = format!("count must be 1 to {CONSOLE_PAGE_MAX}, span at least 1, and the time not before 1970");
+    if !(1..=CONSOLE_PAGE_MAX).contains(&query.count) || query.span == Some(0) {
+        let allowed = format!("count must be 1 to {CONSOLE_PAGE_MAX}, and span at least 1");
         return Err(RestError::unprocessable(allowed));
     }
-    let filter = Filter::of(&query).map_err(RestError::unprocessable)?;
-    let admin = caller.clients().admin().await?;
-    let topic = describe(&admin, &query.topic).await?;
-    let mut wanted = topic.clone();
-    wanted
-        .partitions
-        .retain(|partition| query.partition.is_none_or(|index| index == partition.index));
-    if wanted.partitions.is_empty() {
-        return Err(RestError::no_partition());
-    }
-    let stretches = stretches(&admin, &with_leader(&wanted), &query).await?;
-    let indexes = wanted.partitions.iter().map(|partition| partition.index);
-    let offline: Vec<i32> = indexes.filter(|index| !stretches.contains_key(index)).collect();
+    let filter = query.filter()?;
+    let (topic, stretches, offline) = query.locate(&caller).await?;
     let searched = as_rows(&stretches);
     let span = query.span.unwrap_or(CONSOLE_PAGE_MAX as u32);
     let mut search = Search::new(stretches, query.newest_first, i64::from(span), query.count);
     // Where single records take that long, less cannot be asked for.
     let time_max = if span == 1 { CLUSTER_WAIT_MAX } else { CONSOLE_STEP_TIME };
-    let mut scan = Scan::begin(&caller, topic.name, search.step().clone(), query.isolation(), time_max).await?;
+    let extent = if filter.is_empty() { Extent::Page } else { Extent::All };
+    let mut scan = TimedScan::begin(&caller, &topic, search.step().clone(), query.isolation(), extent, time_max).await?;
     let began = Instant::now();
-    let (mut decoder, mut undecoded) = (Decoder::new(&caller), None);
+    let (mut checker, mut undecoded) = (Checker::new(&caller), None);
     while let Some(records) = scan.next().await? {
         for record in &records {
-            let key = decoder.decode(record, Part::Key, query.key_format).await;
-            let mut decoded = [key, decoder.decode(record, Part::Value, query.value_format).await];
-            if let [Decoded::Unavailable(reason), _] | [_, Decoded::Unavailable(reason)] = &decoded {
-                undecoded.get_or_insert_with(|| reason.clone());
+            if search.is_satisfied(record.partition) {
+                continue;
             }
-            let is_match = filter.matches(record, &decoded, &decoder);
-            if is_match.map_err(|reason| undecoded = Some(reason)) == Ok(true) {
-                for (part, decoded) in [Part::Key, Part::Value]
-                    .into_iter()
-                    .zip(&mut decoded)
-                    .filter(|_| !query.is_download)
-                {
-                    undecoded = undecoded.or(decoder.validate(record, part, decoded).err());
+            let key = checker.decode(record, Part::Key, query.key_format).await;
+            let decoded = [key, checker.decode(record, Part::Value, query.value_format).await];
+            for part in &decoded {
+                if let Decoded::OverLimit(reason) | Decoded::Unavailable(reason) = part {
+                    undecoded.get_or_insert_with(|| reason.clone());
                 }
+            }
+            let is_match = filter.matches(record, &decoded, checker.decoder());
+            if is_match.map_err(|reason| undecoded = Some(reason)) == Ok(true) {
+                let violations = [Part::Key, Part::Value].map(|part| {
+                    let violation = (!query.is_download).then(|| checker.violation(record, part, &decoded[part as usize]))?;
+                    violation.map_err(|reason| _ = undecoded.get_or_insert(reason)).ok()?
+                });
                 search.add(Found {
                     partition: record.partition,
                     offset: record.offset,
                     time_ms: record.timestamp_ms,
-                    shown: Preview::of(record, decoded, query.preview_bytes()),
+                    shown: Preview::of(record, decoded, violations),
                 });
             }
             tokio::task::consume_budget().await;
         }
-        scan.give_up(&search.satisfied());
+        scan.give_up(&search.take_satisfied());
     }
     let (page, left) = search.finish(scan.left());
     let span = next_span(span, scan.left().is_empty(), page.len() == query.count, began.elapsed());
@@ -124,15 +116,29 @@ pub(super) async fn find(caller: Caller, body: RequestBody) -> RestResult {
 }
 
 impl Query {
-    fn preview_bytes(&self) -> usize {
-        match (self.is_download, self.count) {
-            (false, _) => CONSOLE_PREVIEW_BYTES,
-            (true, 1) => CONSOLE_DECODED_BYTES_MAX,
-            (true, _) => CONSOLE_DOWNLOAD_PREVIEW_BYTES,
-        }
+    pub(super) fn filter(&self) -> Result<Filter, RestError> {
+        Filter::new(self.key.as_deref(), self.text.as_deref(), self.fields.as_deref()).map_err(RestError::unprocessable)
     }
 
-    fn isolation(&self) -> IsolationLevel {
+    /// The topic, what is to be read of it, and the partitions without a leader.
+    pub(super) async fn locate(&self, caller: &Caller) -> Result<(Topic, Stretches, Vec<i32>), RestError> {
+        if self.time_ms.is_some_and(|time| time < 0) {
+            return Err(RestError::unprocessable("The time must not be before 1970."));
+        }
+        let admin = caller.clients().admin().await?;
+        let mut topic = describe(&admin, &self.topic).await?;
+        let is_wanted = |index| self.partition.is_none_or(|wanted| wanted == index);
+        topic.partitions.retain(|partition| is_wanted(partition.index));
+        if topic.partitions.is_empty() {
+            return Err(RestError::no_partition());
+        }
+        let stretches = stretches(&admin, &with_leader(&topic), self).await?;
+        let indexes = topic.partitions.iter().map(|partition| partition.index);
+        let offline = indexes.filter(|index| !stretches.contains_key(index)).collect();
+        Ok((topic, stretches, offline))
+    }
+
+    pub(super) fn isolation(&self) -> IsolationLevel {
         match self.committed_only {
             true => IsolationLevel::ReadCommitted,
             false => IsolationLevel::ReadUncommitted,
@@ -182,50 +188,6 @@ fn next_span(span: u32, was_read: bool, is_page_full: bool, took: Duration) -> u
     }
 }
 
-struct Filter<'a> {
-    key: Option<&'a str>,
-    key_bytes: Option<Vec<u8>>,
-    text: Option<memmem::Finder<'a>>,
-    fields: Option<FieldFilter>,
-}
-
-impl<'a> Filter<'a> {
-    fn of(query: &'a Query) -> Result<Filter<'a>, String> {
-        let digits = query.key.as_ref().and_then(|key| key.strip_prefix("0x"));
-        Ok(Filter {
-            key: query.key.as_deref(),
-            key_bytes: digits.and_then(|digits| data_encoding::HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok()),
-            text: query.text.as_ref().map(memmem::Finder::new),
-            fields: query.fields.as_deref().map(FieldFilter::parse).transpose()?,
-        })
-    }
-
-    /// Each condition may hold for the bytes, or for the JSON that they were decoded to.
-    fn matches(&self, record: &ConsumerRecord, [key, value]: &[Decoded; 2], decoder: &Decoder) -> Result<bool, String> {
-        let is_key = |text: &str| {
-            let is_string = |json: &str| serde_json::from_str::<String>(json).is_ok_and(|string| string == text);
-            let bytes = record.key.as_deref();
-            bytes.is_some_and(|bytes| bytes == text.as_bytes() || Some(bytes) == self.key_bytes.as_deref())
-                || key.json().is_some_and(|json| json == text || is_string(json))
-        };
-        let holds = |text: &memmem::Finder| {
-            let headers = record.headers.iter().flat_map(|header| header.value.iter().chain([&header.key]));
-            let parts = record.key.iter().chain(&record.value).chain(headers).map(|part| &part[..]);
-            let mut parts = parts.chain(key.json().into_iter().chain(value.json()).map(str::as_bytes));
-            parts.any(|part| text.find(part).is_some() || unescaped(part).is_some_and(|part| text.find(&part).is_some()))
-        };
-        let is_match = self.key.is_none_or(is_key) && self.text.as_ref().is_none_or(holds);
-        let Some(fields) = self.fields.as_ref().filter(|_| is_match) else {
-            return Ok(is_match);
-        };
-        let (json, names) = match value {
-            Decoded::Json { text, declared_names, .. } => (text.as_bytes(), &**declared_names),
-            _ => (record.value.as_deref().unwrap_or_default(), &DeclaredNames::default()),
-        };
-        decoder.within_limits(json.len(), || fields.matches(json, names))
-    }
-}
-
 #[derive(Deserialize)]
 pub(super) struct Wanted {
     topic: String,
@@ -239,14 +201,14 @@ pub(super) struct Wanted {
 /// A key or a value as it is stored, or with a `format` as JSON.
 pub(super) async fn bytes(caller: Caller, Parameters(wanted): Parameters<Wanted>) -> RestResult {
     let record = read_one(&caller, &wanted.topic, wanted.partition, wanted.offset).await?;
-    let mut bytes = match Decoder::new(&caller)
+    let mut bytes = match Checker::new(&caller)
         .decode(&record, wanted.part, wanted.format.unwrap_or(Format::Raw))
         .await
     {
         Decoded::Raw => wanted.part.of(&record).cloned().unwrap_or_default(),
         Decoded::Json { text, .. } => Bytes::from(text),
         Decoded::Invalid(reason) => return Err(RestError::unprocessable(reason)),
-        Decoded::Unavailable(reason) => return Err(RestError::unavailable(reason)),
+        Decoded::OverLimit(reason) | Decoded::Unavailable(reason) => return Err(RestError::unavailable(reason)),
     };
     bytes.truncate(wanted.bytes_max.unwrap_or(usize::MAX));
     let permits = [caller.proxy.begin_read()?, caller.proxy.response_budget.take(bytes.len())?];
@@ -262,7 +224,7 @@ pub(super) async fn read_one(caller: &Caller, topic: &str, partition: i32, offse
     let ends = offsets(&admin, &led, at::LATEST, isolation).await?;
     let ends = ends.into_iter().filter(|(_, end)| (0..*end).contains(&offset));
     let stretch = ends.map(|(tp, _)| (tp.partition, offset..offset + 1)).collect();
-    let mut scan = Scan::begin(caller, topic.name, stretch, isolation, CLUSTER_WAIT_MAX).await?;
+    let mut scan = TimedScan::begin(caller, &topic, stretch, isolation, Extent::Page, CLUSTER_WAIT_MAX).await?;
     while let Some(mut found) = scan.next().await? {
         if let Some(record) = found.pop() {
             return Ok(record);

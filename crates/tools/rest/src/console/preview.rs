@@ -3,9 +3,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dohle_client::ConsumerRecord;
+use dohle_records::decoding::{Decoded, Part, Source};
 use serde_json::{Value, json};
 
-use super::decoding::{Decoded, Part};
 use super::search::Found;
 use crate::limits::{CONSOLE_HEADERS_BYTES_MAX, CONSOLE_HEADERS_MAX, CONSOLE_PREVIEW_BYTES};
 
@@ -20,8 +20,8 @@ pub(super) struct Preview {
 /// A key or a value.
 struct Data {
     stored: Beginning,
-    /// The name of the format, and the JSON.
-    decoded: Option<(String, Beginning)>,
+    /// The JSON, and what it was decoded from.
+    decoded: Option<(Source, Beginning)>,
     problem: Option<String>,
     /// The problem lies with the record, not with the registry or a limit.
     is_invalid: bool,
@@ -35,19 +35,19 @@ struct Beginning {
 }
 
 impl Preview {
-    /// Keeps `bytes_max` of each part. The limits on headers grow with it.
-    pub(super) fn of(record: &ConsumerRecord, [key, value]: [Decoded; 2], bytes_max: usize) -> Preview {
-        let (scale, beginning) = (bytes_max / CONSOLE_PREVIEW_BYTES, |bytes: &[u8]| Beginning::of(bytes, bytes_max));
-        let headers = record.headers.iter().take(CONSOLE_HEADERS_MAX * scale);
+    /// `violations`: how the key and the value violate their JSON Schemas.
+    pub(super) fn of(record: &ConsumerRecord, [key, value]: [Decoded; 2], violations: [Option<String>; 2]) -> Preview {
+        let [key_violation, value_violation] = violations;
+        let headers = record.headers.iter().take(CONSOLE_HEADERS_MAX);
         let mut retained = 0;
-        let headers = headers.map(|header| [Some(beginning(&header.key)), header.value.as_deref().map(beginning)]);
+        let headers = headers.map(|header| [Some(Beginning::of(&header.key)), header.value.as_deref().map(Beginning::of)]);
         let headers = headers.take_while(|parts| {
             retained += parts.iter().flatten().map(|part| part.bytes.len()).sum::<usize>();
-            retained <= CONSOLE_HEADERS_BYTES_MAX.max(bytes_max)
+            retained <= CONSOLE_HEADERS_BYTES_MAX
         });
         Preview {
-            key: Data::of(record, Part::Key, key, bytes_max),
-            value: Data::of(record, Part::Value, value, bytes_max),
+            key: Data::of(record, Part::Key, key, key_violation),
+            value: Data::of(record, Part::Value, value, value_violation),
             headers: headers.collect(),
             header_count: record.headers.len(),
         }
@@ -55,18 +55,18 @@ impl Preview {
 }
 
 impl Data {
-    fn of(record: &ConsumerRecord, part: Part, decoded: Decoded, bytes_max: usize) -> Option<Data> {
-        let is_invalid = matches!(decoded, Decoded::Invalid(_) | Decoded::Json { problem: Some(_), .. });
+    fn of(record: &ConsumerRecord, part: Part, decoded: Decoded, violation: Option<String>) -> Option<Data> {
+        let is_invalid = violation.is_some() || matches!(decoded, Decoded::Invalid(_));
         let schema_id = part
             .framed(record)
             .filter(|_| decoded != Decoded::Raw)
             .map(|(id, _)| id.to_string());
         let (decoded, problem) = match decoded {
             Decoded::Raw => (None, None),
-            Decoded::Json { format, text, problem, .. } => (Some((format, Beginning::of(text.as_bytes(), bytes_max))), problem),
-            Decoded::Invalid(reason) | Decoded::Unavailable(reason) => (None, Some(reason)),
+            Decoded::Json { source, text, .. } => (Some((source, Beginning::of(text.as_bytes()))), violation),
+            Decoded::Invalid(reason) | Decoded::OverLimit(reason) | Decoded::Unavailable(reason) => (None, Some(reason)),
         };
-        let stored = Beginning::of(part.of(record)?, bytes_max);
+        let stored = Beginning::of(part.of(record)?);
         Some(Data {
             stored,
             decoded,
@@ -78,9 +78,9 @@ impl Data {
 
     fn to_json(&self) -> Value {
         let mut shown = self.stored.to_json();
-        if let Some((format, text)) = &self.decoded {
+        if let Some((source, text)) = &self.decoded {
             shown["decoded"] = text.to_json();
-            shown["decoded"]["format"] = json!(format);
+            shown["decoded"]["format"] = json!(source.to_string());
         }
         if let Some(problem) = &self.problem {
             shown["problem"] = json!(problem);
@@ -94,9 +94,9 @@ impl Data {
 }
 
 impl Beginning {
-    fn of(bytes: &[u8], bytes_max: usize) -> Beginning {
+    fn of(bytes: &[u8]) -> Beginning {
         Beginning {
-            bytes: bytes[..bytes.len().min(bytes_max)].to_vec(),
+            bytes: bytes[..bytes.len().min(CONSOLE_PREVIEW_BYTES)].to_vec(),
             size: bytes.len(),
         }
     }

@@ -1,10 +1,11 @@
 //! Console endpoints that copy one record, and delete the records before an offset.
 
 use dohle_client::{ConsumerRecord, ProducerRecord, TopicPartition};
+use dohle_records::decoding::{Decoded, Format, Part};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::decoding::{Decoded, Decoder, Format, Part};
+use super::decoding::Checker;
 use super::messages::read_one;
 use super::topic_schemas;
 use super::topics::describe;
@@ -76,12 +77,10 @@ async fn check_readable(caller: &Caller, source: &str, copy: &ConsumerRecord, pa
         None if *source == *copy.topic => {}
         None => return Ok(()),
     }
-    let mut decoder = Decoder::new(caller);
-    let mut decoded = decoder.decode(copy, part, Format::Auto).await;
-    decoder.validate(copy, part, &mut decoded)?;
-    match decoded {
-        Decoded::Invalid(reason) | Decoded::Unavailable(reason) | Decoded::Json { problem: Some(reason), .. } => Err(reason),
-        Decoded::Raw | Decoded::Json { .. } => Ok(()),
+    let mut checker = Checker::new(caller);
+    match checker.decode(copy, part, Format::Auto).await {
+        Decoded::Invalid(reason) | Decoded::OverLimit(reason) | Decoded::Unavailable(reason) => Err(reason),
+        decoded => checker.violation(copy, part, &decoded)?.map_or(Ok(()), Err),
     }
 }
 

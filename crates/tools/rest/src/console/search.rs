@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::scan::Stretches;
+use dohle_records::scan::Stretches;
 
 /// A match, and what is shown of it.
 pub(super) struct Found<T> {
@@ -26,6 +26,10 @@ pub(super) struct Search<T> {
     count: usize,
     /// By partition, the match next to the page that did not fit.
     dropped: BTreeMap<i32, i64>,
+    /// Those that were added to `dropped` since [`Search::take_satisfied`] was called.
+    newly_dropped: Vec<i32>,
+    /// The latest time in a full page. Looking for the oldest, only earlier matches can still get into it.
+    cutoff_ms: Option<i64>,
 }
 
 impl<T> Search<T> {
@@ -45,6 +49,8 @@ impl<T> Search<T> {
             found: BTreeMap::new(),
             count: 0,
             dropped: BTreeMap::new(),
+            newly_dropped: Vec::new(),
+            cutoff_ms: None,
         }
     }
 
@@ -54,12 +60,18 @@ impl<T> Search<T> {
 
     /// Matches come in order within each partition. A few pages of them are held at most.
     pub(super) fn add(&mut self, found: Found<T>) {
-        if self.newest_first || !self.dropped.contains_key(&found.partition) {
-            self.found.entry(found.partition).or_default().push_back(found);
-            self.count += 1;
+        if self.is_satisfied(found.partition) {
+            return;
         }
+        if !self.newest_first && self.cutoff_ms.is_some_and(|cutoff_ms| found.time_ms >= cutoff_ms) {
+            return self.drop_from(found.partition, found.offset);
+        }
+        self.found.entry(found.partition).or_default().push_back(found);
+        self.count += 1;
         if self.count >= 4 * self.page {
-            for record in self.take_page() {
+            let page = self.take_page();
+            self.cutoff_ms = page.iter().map(|found| found.time_ms).max();
+            for record in page {
                 let of_partition = self.found.entry(record.partition).or_default();
                 if self.newest_first {
                     of_partition.push_front(record);
@@ -71,9 +83,20 @@ impl<T> Search<T> {
         }
     }
 
-    /// Partitions whose further records cannot get into the page.
-    pub(super) fn satisfied(&self) -> Vec<i32> {
-        self.dropped.keys().copied().filter(|_| !self.newest_first).collect()
+    /// Whether no further record of the partition can get into the page.
+    pub(super) fn is_satisfied(&self, partition: i32) -> bool {
+        !self.newest_first && self.dropped.contains_key(&partition)
+    }
+
+    /// The partitions that have become so since the last call.
+    pub(super) fn take_satisfied(&mut self) -> Vec<i32> {
+        std::mem::take(&mut self.newly_dropped)
+    }
+
+    fn drop_from(&mut self, partition: i32, offset: i64) {
+        if self.dropped.insert(partition, offset).is_none() && !self.newest_first {
+            self.newly_dropped.push(partition);
+        }
     }
 
     /// The page, and what is left to search. `unread` is what the step had no time for.
@@ -111,7 +134,9 @@ impl<T> Search<T> {
             page.push(next);
         }
         for (index, mut rest) in std::mem::take(&mut self.found) {
-            self.dropped.extend(pop(&mut rest).map(|next| (index, next.offset)));
+            if let Some(next) = pop(&mut rest) {
+                self.drop_from(index, next.offset);
+            }
         }
         self.count = 0;
         page
@@ -138,7 +163,8 @@ mod tests {
             let mut search = Search::new(left, newest_first, span, page);
             let mut unread = search.step().clone();
             for _ in 0..attempts {
-                unread.retain(|index, stretch| !stretch.is_empty() && !search.satisfied().contains(index));
+                let satisfied = search.take_satisfied();
+                unread.retain(|index, stretch| !stretch.is_empty() && !satisfied.contains(index));
                 let Some((&partition, stretch)) = unread.iter_mut().next() else {
                     break;
                 };

@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use dohle_records::decoding::type_name;
 use dohle_registry_client::{RegistryClient, RegistryError, path_segment};
 use dohle_schema::JsonStyle;
 use dohle_schema::framing::{self, SchemaId};
@@ -9,7 +10,6 @@ use dohle_service::bulk;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::decoding::type_name;
 use super::schemas::{get, refusal, registry, shown};
 use crate::body::RequestBody;
 use crate::caller::Caller;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use dohle_schema::Schema;
 use dohle_schema::json::{Document, Item, Kind, compare_numbers};
 
-use crate::limits::CONSOLE_FIELD_FILTER_BYTES_MAX;
+use crate::limits::FIELD_FILTER_BYTES_MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Operator {
@@ -45,10 +45,10 @@ struct Condition {
 
 /// The names that a Protobuf schema declares for its fields, by their names in JSON. A filter takes either.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct DeclaredNames(BTreeMap<String, Vec<String>>);
+pub struct DeclaredNames(BTreeMap<String, Vec<String>>);
 
 impl DeclaredNames {
-    pub(super) fn of(schema: &Schema) -> DeclaredNames {
+    pub(crate) fn of(schema: &Schema) -> DeclaredNames {
         let mut names = DeclaredNames::default();
         for (in_json, declared) in schema.renamed_fields() {
             names.0.entry(in_json.to_owned()).or_default().push(declared.to_owned());
@@ -59,12 +59,12 @@ impl DeclaredNames {
 
 /// Alternatives, joined by `||`, of conditions that are joined by `&&`.
 #[derive(Debug)]
-pub(super) struct FieldFilter(Vec<Vec<Condition>>);
+pub(crate) struct FieldFilter(Vec<Vec<Condition>>);
 
 impl FieldFilter {
-    pub(super) fn parse(mut text: &str) -> Result<FieldFilter, String> {
-        if text.len() > CONSOLE_FIELD_FILTER_BYTES_MAX {
-            return Err(format!("A field filter has at most {CONSOLE_FIELD_FILTER_BYTES_MAX} bytes."));
+    pub(crate) fn parse(mut text: &str) -> Result<FieldFilter, String> {
+        if text.len() > FIELD_FILTER_BYTES_MAX {
+            return Err(format!("A field filter has at most {FIELD_FILTER_BYTES_MAX} bytes."));
         }
         let (mut alternatives, mut conditions) = (Vec::new(), Vec::new());
         loop {
@@ -87,7 +87,7 @@ impl FieldFilter {
     }
 
     /// Bytes that are not JSON have no fields.
-    pub(super) fn matches(&self, bytes: &[u8], names: &DeclaredNames) -> bool {
+    pub(crate) fn matches(&self, bytes: &[u8], names: &DeclaredNames) -> bool {
         let Some(document) = str::from_utf8(bytes).ok().and_then(|text| Document::parse(text, usize::MAX).ok()) else {
             return false;
         };

@@ -1,7 +1,7 @@
 //! Resolves the escapes of JSON strings (RFC 8259, section 7), so that a search finds `é` where a producer has written `\u00e9`.
 
 /// `None`: there is no backslash. What is not a valid escape stays as it is, so the bytes need not be JSON.
-pub(super) fn unescaped(bytes: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn unescaped(bytes: &[u8]) -> Option<Vec<u8>> {
     memchr::memchr(b'\\', bytes)?;
     let (mut plain, mut rest) = (Vec::with_capacity(bytes.len()), bytes);
     while let Some(at) = memchr::memchr(b'\\', rest) {

@@ -1,0 +1,27 @@
+//! The limits of reading and writing records.
+
+use std::time::Duration;
+
+/// The text of a filter on the fields of values.
+pub const FIELD_FILTER_BYTES_MAX: usize = 4096;
+
+/// The schema ids, known or not, that one decoder remembers.
+pub const DECODER_IDS_MAX: usize = 10_000;
+
+/// One fetch response, and what a scan that fetches ahead holds before it stops doing so.
+pub const FETCH_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// The records of one poll.
+pub const POLL_RECORDS_MAX: usize = 2000;
+
+/// Their bytes, and those of the lines that are passed on at once. A single record may be larger.
+pub const CHUNK_BYTES: usize = 256 * 1024;
+
+/// How long a read waits for an open transaction that holds back committed records.
+pub const TRANSACTION_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// A topic that the cluster does not know for so long has been deleted.
+pub const DELETED_AFTER: Duration = Duration::from_secs(3);
+
+/// So often a reader that follows a topic looks for added partitions.
+pub const PARTITION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
