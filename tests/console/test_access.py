@@ -68,7 +68,8 @@ def test_a_user_logs_in_and_has_her_own_rights_only(open_console, guarded):
 def test_no_call_works_without_a_login(guarded):
     reads = ["cluster", "health", "quorum", "disks", "topics", "sizes", "topic", "bytes", "groups", "group", "group/history"]
     reads += ["schemas", "subject", "schema", "users", "quotas", "transactions", "traffic", "mirrors"]
-    calls = [("GET", f"api/{path}") for path in reads] + [("POST", "api/messages"), ("POST", "api/group/reset"), ("GET", "v3/clusters")]
+    posts = [("POST", f"api/{path}") for path in ["messages", "download", "group/reset"]]
+    calls = [("GET", f"api/{path}") for path in reads] + posts + [("GET", "v3/clusters")]
     for method, path in calls:
         answer = requests.request(method, f"{guarded.console}/{path}", headers=FROM_PAGE, verify=guarded.authority.path, timeout=TIMEOUT_S)
         assert answer.status_code == 401 and "WWW-Authenticate" not in answer.headers, path

@@ -34,11 +34,11 @@ pub(crate) enum Halt {
 pub struct Tally {
     pub count: u64,
     /// The place of the first, and the reason.
-    pub first: String,
+    first: String,
 }
 
 impl Tally {
-    pub(crate) fn note(&mut self, record: &ConsumerRecord, reason: &str) {
+    fn note(&mut self, record: &ConsumerRecord, reason: &str) {
         if self.count == 0 {
             self.first = format!("offset {} of partition {}. {reason}", record.offset, record.partition);
         }
@@ -52,6 +52,19 @@ pub struct Undecoded {
     pub written: Tally,
     /// They were left out, although they might match the filter once decoded.
     pub unfiltered: Tally,
+}
+
+impl Undecoded {
+    pub fn sentences(&self) -> Vec<String> {
+        let tallies = [
+            (&self.written, "Values that are left undecoded"),
+            (&self.unfiltered, "Records that may match, but cannot be decoded"),
+        ];
+        let noted = tallies.into_iter().filter(|(tally, _)| tally.count > 0);
+        noted
+            .map(|(tally, what)| format!("{what}: {}, first {}", tally.count, tally.first))
+            .collect()
+    }
 }
 
 impl Printer {

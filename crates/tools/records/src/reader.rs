@@ -12,9 +12,9 @@ use tokio::task::JoinSet;
 use crate::bounds::{Bound, Bounds, Located};
 use crate::latest::LatestValues;
 use crate::limits::{CHUNK_BYTES, PARTITION_CHECK_INTERVAL};
-use crate::missing::{Cause, Missing};
+use crate::missing::{Cause, Missing, sentences};
 use crate::newest::Newest;
-use crate::printer::{Halt, Printer, Tally, Undecoded};
+use crate::printer::{Halt, Printer, Undecoded};
 use crate::scan::{Origin, Pace, Scan, Stretches};
 
 /// Each step back in a search for the newest records is so much longer than the one before.
@@ -39,6 +39,8 @@ pub struct Chunk {
     pub lines: u64,
     /// The offsets that the present pass has read, and all that it will. `None` while following.
     pub progress: Option<(u64, u64)>,
+    /// While following: what an [`Outcome`] would report too late.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Default)]
@@ -46,7 +48,7 @@ pub struct Outcome {
     pub missing: Vec<Missing>,
     pub undecoded: Undecoded,
     /// Records that have no latest value, since they have no key.
-    pub keyless: Tally,
+    pub keyless: u64,
 }
 
 /// What is done with each record.
@@ -70,9 +72,11 @@ struct Reader {
     failed: BTreeMap<i32, Cause>,
     /// The partitions and offsets of the latest values that are not read yet.
     latest: Option<BTreeSet<(i32, i64)>>,
+    /// Of undecoded records, while following.
+    has_warned: bool,
 }
 
-/// Ends when the range is read or `out` is closed. Following, it ends as soon as anything is missing.
+/// Ends when the range is read or `out` is closed. Following, it ends as soon as a partition cannot be read.
 ///
 /// It is boxed so that the work on each record is compiled here, and not with the caller's settings.
 pub fn read(origin: Origin, located: Located, selection: Selection, printer: Printer, out: Sender<Chunk>) -> BoxFuture<'static, Outcome> {
@@ -85,6 +89,7 @@ pub fn read(origin: Origin, located: Located, selection: Selection, printer: Pri
         outcome: Outcome::default(),
         failed: BTreeMap::new(),
         latest: None,
+        has_warned: false,
     };
     reader.outcome.missing = located.missing;
     async move {
@@ -175,7 +180,7 @@ impl Reader {
         let mut known_partitions = self.origin.topic.partitions.len();
         let _refreshing = is_following.then(|| keep_refreshing(self.origin.clone()));
         let missing_before = self.outcome.missing.len();
-        while !scan.left().is_empty() && (!is_following || self.outcome.missing.is_empty()) {
+        while !scan.left().is_empty() && (!is_following || self.can_follow()) {
             let records = self.poll(&mut scan, is_following).await;
             self.chunk.progress = total.map(|total| (scan.passed(), total));
             let mut rest = &records[..];
@@ -213,6 +218,19 @@ impl Reader {
             self.outcome.missing.extend(gone);
         }
         Ok(())
+    }
+
+    /// Passes on the warnings. Reading goes on after records that were deleted.
+    fn can_follow(&mut self) -> bool {
+        if !self.has_warned {
+            self.chunk.warnings.extend(self.outcome.undecoded.sentences());
+            self.has_warned = !self.chunk.warnings.is_empty();
+        }
+        if self.outcome.missing.iter().any(|missing| missing.cause != Cause::Deleted) {
+            return false;
+        }
+        self.chunk.warnings.extend(sentences(&std::mem::take(&mut self.outcome.missing)));
+        true
     }
 
     /// Gives up what cannot be read.
@@ -259,7 +277,7 @@ impl Reader {
             Pass::FindLatest(values) => match &record.key {
                 Some(key) if self.printer.matching_key(record, undecoded)?.is_some() => values.add(key, record),
                 Some(_) => {}
-                None => self.outcome.keyless.note(record, ""),
+                None => self.outcome.keyless += 1,
             },
             _ if from.is_some_and(is_before) => {}
             Pass::Print => self.chunk.lines += u64::from(self.printer.print(record, undecoded, &mut self.chunk.text)?),
@@ -279,8 +297,8 @@ impl Reader {
     async fn flush(&mut self) -> Result<(), Closed> {
         let next = Chunk {
             text: Vec::with_capacity(self.chunk.text.len() * 9 / 8),
-            lines: 0,
             progress: self.chunk.progress,
+            ..Chunk::default()
         };
         self.out.send(std::mem::replace(&mut self.chunk, next)).await.map_err(|_| Closed)
     }

@@ -83,11 +83,11 @@ export function messages(topic, parameters, signal) {
 
   async function save(shown, format, own) {
     const stop = button("Stop", () => run(() => tell(shown, false)), "small");
-    const onProgress = (found) => replace(status, h("span", { class: "loading" }, `Collected ${counted(found, "message")}…`), stop);
-    onProgress(0);
-    const { search, saved, warnings } = await downloadMatches(shown.query, format, (search, wanted) => step(search, wanted, own), onProgress);
+    const progress = h("span", { class: "loading" }, "Collecting…");
+    replace(status, progress, stop);
+    const { saved, warnings } = await downloadMatches(shown.query, format, own, (bytes) => replace(progress, `Collected ${size(bytes)}…`));
     tell(shown, false);
-    replace(status, muted(`Saved ${counted(saved, "message")}`), warnings.map((text) => notice("warn", text)), offline(search), undecoded(search));
+    replace(status, muted(`Saved ${counted(saved, "message")}`), warnings.map((text) => notice("warn", visible(text))));
   }
 
   /** Asks for the newest of what has come since the last time. A reader cannot follow more than a page each time. */

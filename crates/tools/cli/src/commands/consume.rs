@@ -240,6 +240,9 @@ fn write(mut chunks: Receiver<Chunk>) -> io::Result<()> {
             }
             None => bar = None,
         }
+        for warning in &chunk.warnings {
+            eprintln!("{}", plain(warning));
+        }
         match &bar {
             // A search that finds nothing more would never notice it by writing.
             _ if chunk.text.is_empty() && is_closed(&stdout) => return Err(io::ErrorKind::BrokenPipe.into()),
@@ -256,20 +259,13 @@ fn is_closed(stdout: &io::StdoutLock<'_>) -> bool {
 }
 
 fn report(outcome: &Outcome) -> ExitCode {
-    let undecoded = &outcome.undecoded;
-    for (tally, what) in [
-        (&outcome.keyless, "WARN Records without a key, which --latest leaves out"),
-        (&undecoded.written, "WARN Values that are printed undecoded"),
-        (&undecoded.unfiltered, "Records that may match, but cannot be decoded"),
-    ] {
-        if tally.count > 0 {
-            eprintln!("{what}: {}, first {}", tally.count, plain(tally.first.trim_end()));
-        }
+    if outcome.keyless > 0 {
+        eprintln!("Records without a key, which --latest leaves out: {}", outcome.keyless);
     }
-    for sentence in sentences(&outcome.missing) {
-        eprintln!("{sentence}");
+    for sentence in [outcome.undecoded.sentences(), sentences(&outcome.missing)].concat() {
+        eprintln!("{}", plain(&sentence));
     }
-    if outcome.missing.is_empty() && undecoded.unfiltered.count == 0 {
+    if outcome.missing.is_empty() && outcome.undecoded.unfiltered.count == 0 {
         return ExitCode::SUCCESS;
     }
     eprintln!("The output is incomplete.");

@@ -98,16 +98,9 @@ async fn send(caller: &Caller, format: LineFormat, reading: BoxFuture<'_, Outcom
     };
     let (outcome, (saved, reason)) = join(reading, forwarding).await;
     let lacks = reason.into_iter().chain(sentences(&outcome.missing));
-    let mut warnings: Vec<String> = lacks.map(|sentence| format!("The file is incomplete. {sentence}")).collect();
-    for (tally, what) in [
-        (outcome.undecoded.written, "Saved undecoded"),
-        (outcome.undecoded.unfiltered, "Searched undecoded"),
-    ] {
-        warnings.extend((tally.count > 0).then(|| format!("{what}: {}, first {}", tally.count, tally.first)));
-    }
-    let warnings = warnings
-        .iter()
-        .map(|text| text.chars().take(WARNING_CHARACTERS_MAX).collect::<String>());
+    let warnings = lacks.map(|sentence| format!("The file is incomplete. {sentence}"));
+    let warnings = warnings.chain(outcome.undecoded.sentences());
+    let warnings = warnings.map(|text| text.chars().take(WARNING_CHARACTERS_MAX).collect::<String>());
     let summary = json!({"saved": saved, "warnings": Vec::from_iter(warnings.take(WARNINGS_MAX))});
     _ = out.send(format!("\n{summary}").into()).await;
 }
