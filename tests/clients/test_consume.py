@@ -16,7 +16,7 @@ import pytest
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
 
-from harness.console import create, produce
+from harness.console import FOR_EVER, create, produce
 from harness.formats import USER, WAIT_S, RegistryNode
 from harness.node import BINARY, Node, dohle
 from harness.ports import free_port
@@ -24,7 +24,6 @@ from harness.registry import Registry, framed
 from harness.server import IS_CONTROL, make_server
 
 T0 = 1_700_000_000_000
-FOREVER = {"retention.ms": "-1"}
 
 
 @pytest.fixture(scope="module")
@@ -53,7 +52,7 @@ def values(address: str, topic: str, flags: str = "") -> list[str]:
 
 def fill(address: str, topic: str, partitions: int, rows: list[tuple[int, int, str | None, str | None]]) -> None:
     """A row is a partition, seconds since `T0`, a key and a value."""
-    create(address, topic, partitions=partitions, config=FOREVER)
+    create(address, topic, partitions=partitions, config=FOR_EVER)
     produce(address, topic, [{"partition": p, "timestamp": T0 + 1000 * s, "key": key, "value": value} for p, s, key, value in rows])
 
 
