@@ -431,6 +431,23 @@ def disks(page: Page, site: Site) -> None:
     wait_until_healthy(site)
 
 
+def bring_back_one_topic(page: Page, site: Site) -> None:
+    others = dict(zip(HOSTS, ("four", "five", "six"), strict=True))
+    settings = Page("docs/operating/cluster.md")["server.properties"]
+    settings = re.sub(r"@(\w+)", lambda found: f"@{others[found[1]]}", settings)
+    for node_id, (host, other) in enumerate(others.items(), 1):
+        configure_node(site[other], node_id, settings)
+        shutil.copytree(site[host].folder / "backup/node-1", site[other].folder / "var/lib/dohle")
+    copies = start_nodes(site, "six", "four") | start_nodes(site, "five")
+    site["one"].run("dohle accept-loss --bootstrap-server four.example:9092 --execute")
+    site["one"].run("dohle status --bootstrap-server four.example:9092")
+    site["one"].run("dohle topics --bootstrap-server $B --delete --topic events")
+    site["one"].run(page["mirror create"])
+    assert consume(site, 1) == ["first"]
+    for node in copies.values():
+        node.stop(signal.SIGKILL)
+
+
 @scenario("docs/operating/backup.md")
 def backup(page: Page, site: Site) -> None:
     cluster = start_cluster(site)
@@ -439,6 +456,7 @@ def backup(page: Page, site: Site) -> None:
         cluster[host] = site[host].start(page["server-stop"]).wait_for()
         wait_until_healthy(site)
         produce(site, f"after-{host}")
+    bring_back_one_topic(page, site)
     for node in cluster.values():
         node.stop(signal.SIGKILL)
     for host in HOSTS:

@@ -41,7 +41,7 @@ def test_variables_override_a_mounted_file_and_name_the_key_store(engine: Engine
 def test_arguments_of_dohle_leave_the_variables_unused_and_their_data_is_not_abandoned(engine: Engine) -> None:
     kafka = engine.create(env={"KAFKA_NODE_ID": "7", "KAFKA_LOG_DIRS": "/var/lib/dohle/other"}).start("start")
     assert "ignored: KAFKA_LOG_DIRS, KAFKA_NODE_ID." in kafka.log.read_text() and "node 1 is ready" in kafka.log.read_text()
-    commands = re.findall(r"^  ([a-z][\w-]+)", kafka.run("--help"), re.MULTILINE)
+    commands = re.findall(r"^  ([a-z][\w-]+)", kafka.run("help", "--all"), re.MULTILINE)
     assert "groups" in commands
     assert kafka.sh(f"for name in help version {' '.join(commands)}; do type -P $name || true; done") == "", (
         "the entry point would run these"

@@ -52,7 +52,8 @@ fn main() -> ExitCode {
             #[cfg(all(target_env = "gnu", not(feature = "jemalloc")))]
             glibc_allocator::release_large_buffers();
             dohle_broker_startup::memory::follow_cgroup();
-            dohle_table_runtime::main_tables(rest, dohle_table_runtime::Memory::Own(dohle_broker_startup::memory::limit()))
+            let memory = dohle_table_runtime::Memory::Own(dohle_broker_startup::memory::limit());
+            dohle_table_runtime::main_tables(rest, memory, dohle_cli::add_profile)
         }
         Command::Agent(rest) => dohle_agent::main_agent(rest.iter().cloned()),
         Command::FlumeNg(rest) => dohle_agent::main_flume_ng(rest.iter().cloned()),
@@ -71,6 +72,7 @@ fn with_help_flag(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let is_script = program == "flume-ng" || program.starts_with("kafka-") || program.starts_with("zookeeper-");
     match words.get(1..).unwrap_or_default() {
         _ if is_script => {}
+        ["help", "--all"] => {}
         [server] | [server, "--help" | "-h" | "help"] | ["help", server] if matches!(*server, "rest" | "schema-registry") => {
             let asked = [*server, "start", "--help"].map(OsString::from);
             arguments.truncate(1);
@@ -87,6 +89,9 @@ fn with_help_flag(mut arguments: Vec<OsString>) -> Vec<OsString> {
 
 fn start(server: Server, arguments: &[OsString]) -> ExitCode {
     let options = ScriptOptions::take(server, arguments);
+    if matches!(server, Server::Proxy | Server::Registry) {
+        dohle_cli::warn_of_unused_profile(arguments);
+    }
     match server {
         _ if options.is_daemon => options.start_in_background(),
         Server::Node => dohle_broker_startup::main_start(options.arguments, Box::<Embedded>::default()),

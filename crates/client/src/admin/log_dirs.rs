@@ -32,6 +32,16 @@ pub struct LogDirReplica {
     pub is_future: bool,
 }
 
+/// The bytes of one copy of each partition: those of its largest replica in `dirs`.
+pub fn largest_replicas(dirs: impl IntoIterator<Item = LogDirDescription>) -> BTreeMap<TopicPartition, i64> {
+    let mut sizes = BTreeMap::new();
+    for replica in dirs.into_iter().flat_map(|dir| dir.replicas) {
+        let size = sizes.entry(replica.partition).or_default();
+        *size = replica.size_bytes.max(*size);
+    }
+    sizes
+}
+
 impl Admin {
     /// All replicas of one broker, or those of the given partitions.
     pub async fn describe_log_dirs(

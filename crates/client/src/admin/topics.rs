@@ -76,48 +76,38 @@ impl Admin {
     }
 
     async fn create_or_validate_topic(&self, topic: &NewTopic, validate_only: bool) -> Result<CreatedTopic, ClientError> {
-        let by_hand = !topic.assignment.is_empty();
-        let assignments = topic
-            .assignment
-            .iter()
-            .zip(0..)
-            .map(|(brokers, partition_index)| CreatableReplicaAssignment {
-                partition_index,
-                broker_ids: brokers.clone(),
-                ..Default::default()
-            });
-        let configs = topic.configs.iter().map(|(name, value)| CreatableTopicConfig {
-            name: name.clone(),
-            value: Some(value.clone()),
-            ..Default::default()
-        });
-        let creatable = CreatableTopic {
-            name: topic.name.clone(),
-            num_partitions: if by_hand { -1 } else { topic.partitions.unwrap_or(-1) },
-            replication_factor: if by_hand { -1 } else { topic.replication_factor.unwrap_or(-1) },
-            assignments: assignments.collect(),
-            configs: configs.collect(),
-            ..Default::default()
-        };
-        let request = CreateTopicsRequest {
-            topics: vec![creatable],
+        let mut results = self.create_topics(std::slice::from_ref(topic), validate_only).await?;
+        results.remove(&topic.name).unwrap_or_else(|| Err(missing_result(&topic.name)))
+    }
+
+    /// Creates topics in one request, or with `validate_only` only checks them. A controller may refuse too many partitions at once.
+    pub async fn create_topics(
+        &self,
+        topics: &[NewTopic],
+        validate_only: bool,
+    ) -> Result<BTreeMap<String, Result<CreatedTopic, ClientError>>, ClientError> {
+        let mut request = CreateTopicsRequest {
+            topics: topics.iter().map(creatable).collect(),
             timeout_ms: self.timeout_ms(),
             validate_only,
             ..Default::default()
         };
-        let begun = Instant::now();
-        let result = loop {
+        let (begun, mut results) = (Instant::now(), BTreeMap::new());
+        loop {
             let response = self.cluster.call_controller(&request).await?;
-            let result = response.topics.into_iter().find(|result| result.name == topic.name);
-            let result = result.ok_or_else(|| missing_result(&topic.name))?;
-            if result.error_code != THROTTLED.code() || !self.wait_for_quota(begun, response.throttle_time_ms).await {
-                break result;
+            for result in response.topics {
+                let created = CreatedTopic {
+                    partitions: result.num_partitions,
+                    replication_factor: result.replication_factor,
+                };
+                let outcome = ClientError::check(result.error_code, result.error_message);
+                results.insert(result.name, outcome.map(|()| created));
             }
-        };
-        ClientError::check(result.error_code, result.error_message).map(|()| CreatedTopic {
-            partitions: result.num_partitions,
-            replication_factor: result.replication_factor,
-        })
+            request.topics.retain(|topic| is_throttled(&results, &topic.name));
+            if request.topics.is_empty() || !self.wait_for_quota(begun, response.throttle_time_ms).await {
+                return Ok(results);
+            }
+        }
     }
 
     /// Lists all topics, sorted by name.
@@ -329,7 +319,33 @@ impl Admin {
     }
 }
 
-fn is_throttled(results: &PerTopic, topic: &str) -> bool {
+fn creatable(topic: &NewTopic) -> CreatableTopic {
+    let by_hand = !topic.assignment.is_empty();
+    let assignments = topic
+        .assignment
+        .iter()
+        .zip(0..)
+        .map(|(brokers, partition_index)| CreatableReplicaAssignment {
+            partition_index,
+            broker_ids: brokers.clone(),
+            ..Default::default()
+        });
+    let configs = topic.configs.iter().map(|(name, value)| CreatableTopicConfig {
+        name: name.clone(),
+        value: Some(value.clone()),
+        ..Default::default()
+    });
+    CreatableTopic {
+        name: topic.name.clone(),
+        num_partitions: if by_hand { -1 } else { topic.partitions.unwrap_or(-1) },
+        replication_factor: if by_hand { -1 } else { topic.replication_factor.unwrap_or(-1) },
+        assignments: assignments.collect(),
+        configs: configs.collect(),
+        ..Default::default()
+    }
+}
+
+fn is_throttled<T>(results: &BTreeMap<String, Result<T, ClientError>>, topic: &str) -> bool {
     matches!(results.get(topic), Some(Err(error)) if error.code() == Some(THROTTLED))
 }
 

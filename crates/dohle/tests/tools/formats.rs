@@ -95,7 +95,7 @@ fn every_tool_that_lists_has_the_flag_and_is_tried_here() {
         .collect();
     let help = |command: &str| run(&command.split(' ').chain(["--help"]).collect::<Vec<_>>()).text();
     let mut listing = Vec::new();
-    for tool in names(&run(&["help"]).text()) {
+    for tool in names(&run(&["help", "--all"]).text()) {
         let text = help(tool);
         let flags = LISTING_FLAGS
             .iter()

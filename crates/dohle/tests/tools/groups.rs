@@ -231,7 +231,7 @@ fn what_makes_no_sense_is_refused() {
         ),
         (
             "--reset-offsets --group g --topic t --to-datetime 2020 --dry-run",
-            "does not contain a 'T'",
+            "Unparseable date",
         ),
         (
             "--reset-offsets --group g --topic t --by-duration soon --dry-run",

@@ -155,7 +155,7 @@ fn c4_unknown_flags_and_missing_arguments_print_the_usage() {
 #[test]
 fn help_is_about_the_tool_that_is_named_and_a_near_miss_gets_a_hint() {
     for (asked, text) in [
-        ("--help", "\nTopics and records:\n  topics "),
+        ("--help", "\nDaily work:\n  status "),
         ("help topics", "--partitions"),
         ("help start", "--data-dir"),
         ("rest --help", "Usage: dohle rest start"),

@@ -129,7 +129,7 @@ fn bash_completes_tools_servers_flags_and_values() {
 fn every_flag_of_every_help_is_in_a_man_page() {
     let folder = tempfile::tempdir().unwrap();
     run(&["man-pages", folder.path().to_str().unwrap()]).quiet();
-    let overview = run(&["--help"]).quiet();
+    let overview = run(&["help", "--all"]).quiet();
     let listed = overview
         .lines()
         .filter_map(|line| line.strip_prefix("  ")?.split([' ', ',']).next());

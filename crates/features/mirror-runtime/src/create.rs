@@ -29,13 +29,16 @@ pub(crate) async fn create(host: &Host, request: &MirrorRequest) -> Result<Vec<S
     if let Some(existing) = image.mirrors().get(name).map(|it| &it.link) {
         // The same command has created a mirror without quotas in 0.4.0.
         let copies_quotas = existing.settings.copies_quotas && settings.copies_quotas;
-        let is_same = existing.settings
-            == MirrorSettings {
+        let mut asked = MirrorLink {
+            settings: MirrorSettings {
                 copies_quotas,
                 ..settings.clone()
-            };
+            },
+            ..existing.clone()
+        };
+        keep_current_rules(host, &mut asked);
         ensure!(
-            is_same && !existing.is_stopped,
+            asked.settings == existing.settings && !existing.is_stopped,
             "Mirror {name} already exists, with other settings or stopped."
         );
         return Ok(vec![format!("Mirror {name} already exists, and is unchanged.")]);
@@ -49,6 +52,8 @@ pub(crate) async fn create(host: &Host, request: &MirrorRequest) -> Result<Vec<S
     let mut link = seal(host, link, request.source_config.clone().unwrap_or_default()).await?;
     let (source, metadata) = connect(host, &link).await?;
     link.source_cluster_id = source.cluster_id();
+    keep_current_rules(host, &mut link);
+    let settings = &link.settings;
     let reverse = check_selection(host, &source, &metadata, &link, request.is_failback).await?;
 
     let mut warnings = Vec::new();
@@ -78,6 +83,13 @@ pub(crate) async fn create(host: &Host, request: &MirrorRequest) -> Result<Vec<S
     }
     host.alter(alter_mirror::CREATE, &link, change).await?;
     Ok(warnings)
+}
+
+/// A backup of this cluster has its old ACLs and quotas. Copying them would give back permissions that were revoked since.
+fn keep_current_rules(host: &Host, link: &mut MirrorLink) {
+    if host.image().cluster_id() == Some(link.source_cluster_id.as_str()) {
+        (link.settings.copies_acls, link.settings.copies_quotas) = (false, false);
+    }
 }
 
 async fn first_topics(
@@ -114,15 +126,10 @@ pub(crate) async fn check_selection(
     let selection = Selection::new(&link.settings)?;
     let image = host.image();
     let own_id = image.cluster_id().unwrap_or_default();
-    ensure!(
-        link.source_cluster_id != own_id,
-        "A cluster cannot mirror itself: {} has this cluster's id, {own_id}.",
-        link.settings.source
-    );
     let mut reverse = match source.any().await?.mirrors(&source.config).await {
         // A cycle still shows as a topic that exists here.
         Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) && !is_failback => Vec::new(),
-        mirrors => mirrors.context("Cannot list the source's mirrors")?,
+        mirrors => mirrors.context("Cannot list the source's mirrors")?.mirrors,
     };
     reverse.retain(|mirror| mirror.source_cluster_id == own_id);
     refuse_cycle(&reverse, link, &selection)?;

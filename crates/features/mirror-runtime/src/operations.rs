@@ -34,6 +34,7 @@ impl Mirrors {
             match served.unwrap_or_else(|_| Err(anyhow!("The operation timed out. It can be repeated."))) {
                 Ok(mirrors) => MirrorResponse {
                     mirrors,
+                    incarnation_id: self.host.incarnation_id(),
                     ..Default::default()
                 },
                 Err(error) => {

@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use uuid::Uuid;
 
 use crate::link::Link;
 use crate::metrics::Metrics;
@@ -38,6 +39,12 @@ impl Host {
         self.node.quorum.image()
     }
 
+    /// Of this process, as it has registered.
+    pub(crate) fn incarnation_id(&self) -> Uuid {
+        let image = self.image();
+        image.broker(self.node.services.me).map_or(Uuid::nil(), |me| me.incarnation_id)
+    }
+
     /// The current metadata, once the replicas have applied them.
     pub(crate) async fn applied_image(&self) -> Arc<ClusterImage> {
         let version = self.node.quorum.version();
@@ -59,7 +66,7 @@ impl Host {
     pub(crate) async fn open_source(&self, link: &MirrorLink) -> Result<Source> {
         let node = Arc::clone(&self.node);
         let link = link.clone();
-        system::spawn_blocking(move || Ok(Source::new(credentials::open(&node, &link)?, link.source_cluster_id))).await?
+        system::spawn_blocking(move || Ok(Source::new(credentials::open(&node, &link)?, link.source_cluster_id, node))).await?
     }
 }
 

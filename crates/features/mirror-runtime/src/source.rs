@@ -24,9 +24,10 @@ use dohle_protocol::messages::list_config_resources::ListConfigResourcesRequest;
 use dohle_protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use dohle_protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use dohle_protocol::messages::metadata::{MetadataRequest, MetadataResponse};
-use dohle_protocol::messages::mirror::{MirrorRequest, MirrorStatus, is_supported};
+use dohle_protocol::messages::mirror::{MirrorRequest, MirrorResponse, is_supported};
 use dohle_protocol::messages::offset_fetch::OffsetFetchRequest;
 use dohle_protocol::{ApiKey, ErrorCode, Request};
+use dohle_replication_runtime::ReplicaNode;
 use futures_util::FutureExt;
 use futures_util::future::{join_all, select_ok};
 use parking_lot::Mutex;
@@ -217,9 +218,9 @@ impl SourceConnection {
     }
 
     /// The source's own mirrors; none if it is Kafka.
-    pub(crate) async fn mirrors(&self, config: &ClientConfig) -> Result<Vec<MirrorStatus>, ClientError> {
+    pub(crate) async fn mirrors(&self, config: &ClientConfig) -> Result<MirrorResponse, ClientError> {
         if !is_supported(&self.0.versions().features) {
-            return Ok(Vec::new());
+            return Ok(MirrorResponse::default());
         }
         let response = self
             .0
@@ -227,8 +228,8 @@ impl SourceConnection {
             .await?
             .wait()
             .await?;
-        ClientError::check(response.error_code, response.error_message)?;
-        Ok(response.mirrors)
+        ClientError::check(response.error_code, response.error_message.clone())?;
+        Ok(response)
     }
 
     /// Leaves out the partitions with an error.
@@ -282,6 +283,8 @@ type Target = (String, Option<i32>);
 
 pub(crate) struct Source {
     pub(crate) config: ClientConfig,
+    /// The broker that connects.
+    node: Arc<ReplicaNode>,
     /// Empty until the first connection of a new mirror.
     cluster_id: Mutex<String>,
     /// The brokers' addresses in the latest metadata.
@@ -293,9 +296,10 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    pub(crate) fn new(config: ClientConfig, cluster_id: String) -> Source {
+    pub(crate) fn new(config: ClientConfig, cluster_id: String, node: Arc<ReplicaNode>) -> Source {
         Source {
             config,
+            node,
             cluster_id: Mutex::new(cluster_id),
             addresses: Mutex::default(),
             shared: Mutex::default(),
@@ -326,6 +330,9 @@ impl Source {
         };
         let found = connection.0.call(&request).await?.cluster_id.filter(|id| !id.is_empty());
         let found = found.with_context(|| format!("{address} has no cluster id"))?;
+        if self.node.quorum.image().cluster_id() == Some(found.as_str()) {
+            Box::pin(self.check_is_backup(address, &connection)).await?;
+        }
         let mut expected = self.cluster_id.lock();
         if expected.is_empty() {
             *expected = found;
@@ -333,6 +340,24 @@ impl Source {
             bail!("another cluster is at {address}: its id is {found}, and the source's is {expected}");
         }
         Ok(connection)
+    }
+
+    /// A started backup has this cluster's id, but none of its processes is registered here. Addresses prove nothing: a proxy may lead
+    /// back to this cluster, and so may the addresses that a backup advertises.
+    async fn check_is_backup(&self, address: &str, connection: &SourceConnection) -> Result<()> {
+        let unproven = || {
+            format!(
+                "{address} has this cluster's id, and a cluster cannot mirror itself. A started backup must run this release of Dohle, \
+                 and give the mirror Describe permission on the cluster"
+            )
+        };
+        let process = connection.mirrors(&self.config).await.with_context(unproven)?.incarnation_id;
+        ensure!(!process.is_nil(), unproven());
+        let image = self.node.quorum.image();
+        if let Some(own) = image.brokers().iter().find(|broker| broker.incarnation_id == process) {
+            bail!("A cluster cannot mirror itself: {address} leads to its broker {}.", own.id);
+        }
+        Ok(())
     }
 
     fn address(&self, broker: i32) -> Result<String> {

@@ -49,21 +49,15 @@ pub(crate) fn run_tool_reporting<T: Parser>(
     if crate::manual::hand_over(T::command) {
         return ExitCode::SUCCESS;
     }
-    let mut command = for_parsing(T::command());
-    let arguments = &match completed(&command, arguments) {
-        Ok(arguments) => arguments,
+    let (mut command, arguments) = match completed(for_parsing(T::command()), arguments) {
+        Ok(completed) => completed,
         Err(error) => return fail_with(&format!("{error:#}")),
     };
-    command = accepting_extra_words(command, arguments);
+    let arguments = &arguments;
     let mut has_format = false;
     let mut extra_words = Vec::new();
     let mut parse = |arguments: &[OsString]| {
-        let matches = match command.try_get_matches_from_mut(arguments) {
-            Err(error) if error.kind() == ErrorKind::UnknownArgument => {
-                command.try_get_matches_from_mut(with_two_dashes(&command, arguments))
-            }
-            matches => matches,
-        }?;
+        let matches = matches_of(&mut command, arguments)?;
         has_format = matches!(matches.try_get_one::<Format>("format"), Ok(Some(_)));
         extra_words = extra_words_of(&matches);
         T::from_arg_matches(&matches)
@@ -109,6 +103,13 @@ pub(crate) fn run_tool_reporting<T: Parser>(
     }
 }
 
+pub(crate) fn matches_of(command: &mut clap::Command, arguments: &[OsString]) -> Result<clap::ArgMatches, clap::Error> {
+    match command.try_get_matches_from_mut(arguments) {
+        Err(error) if error.kind() == ErrorKind::UnknownArgument => command.try_get_matches_from_mut(with_two_dashes(command, arguments)),
+        matches => matches,
+    }
+}
+
 fn for_parsing(mut command: clap::Command) -> clap::Command {
     if command.get_version().is_some() {
         command = command.version(dohle_protocol::version::description());
@@ -118,13 +119,15 @@ fn for_parsing(mut command: clap::Command) -> clap::Command {
     command.bin_name(name).no_binary_name(true).infer_long_args(true)
 }
 
-/// The arguments in today's form, with the server and the credentials of a profile.
-fn completed(command: &clap::Command, arguments: &[OsString]) -> anyhow::Result<Vec<OsString>> {
+/// The command that accepts the arguments, and those in today's form, with the server and the credentials of a profile.
+fn completed(command: clap::Command, arguments: &[OsString]) -> anyhow::Result<(clap::Command, Vec<OsString>)> {
     let translated = retired_flags::translate(command.get_name().trim_start_matches("dohle "), arguments)?;
     for flag in translated.dropped {
         eprintln!("WARN {flag} has no effect, and Kafka has removed it.");
     }
-    crate::profiles::complete(command, &translated.arguments)
+    let command = accepting_extra_words(command, &translated.arguments);
+    let arguments = crate::profiles::complete(&command, &translated.arguments)?;
+    Ok((command, arguments))
 }
 
 fn extra_words_of(matches: &clap::ArgMatches) -> Vec<String> {

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use dohle_client::{Admin, ClientConfig, Properties};
-use futures_util::FutureExt;
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 
+use crate::limits::ADMIN_REQUESTS_IN_FLIGHT;
 use crate::output::quoted;
 use crate::profiles;
 
@@ -36,7 +37,7 @@ impl ServerArgs {
     pub(crate) fn arguments(&self) -> Vec<OsString> {
         let mut arguments = vec!["--bootstrap-server".into(), self.bootstrap_server.clone().into()];
         match &self.command_config {
-            Some(file) if profiles::credentials(file).is_some() => arguments.clear(),
+            Some(file) if profiles::is_environment(file) => arguments.clear(),
             Some(file) => arguments.extend(["--command-config".into(), file.into()]),
             None => {}
         }
@@ -76,6 +77,11 @@ pub(crate) fn properties_of(file: Option<&PathBuf>) -> anyhow::Result<Properties
         return Ok(properties.clone());
     }
     Ok(file.map(|file| Properties::from_file(file)).transpose()?.unwrap_or_default())
+}
+
+/// Has several of the requests in flight, which must change nothing. Returns their results in order, or the first error.
+pub(crate) async fn pipelined<T, E>(requests: impl Iterator<Item = impl Future<Output = Result<T, E>>>) -> Result<Vec<T>, E> {
+    stream::iter(requests).buffered(ADMIN_REQUESTS_IN_FLIGHT).try_collect().await
 }
 
 /// Runs the asynchronous part of a tool.

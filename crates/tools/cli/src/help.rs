@@ -18,18 +18,35 @@ const SERVERS: [(&str, &str); 7] = [
     ("schema-registry start", "serve the schema registry from a process of its own"),
 ];
 
-/// The first group begins with the servers. The last one takes the tools that no group names.
-const GROUPS: [(&str, &[&str]); 7] = [
-    ("Run servers", &["dev", "test-cluster", "server-stop", "zookeeper"]),
+/// The group that begins with the [`SERVERS`].
+const WITH_SERVERS: &str = "Run servers";
+/// The group that only `dohle help --all` lists.
+const ONLY_WITH_ALL: &str = "For tests and Helm charts";
+
+/// The last group takes the tools that no group names.
+const GROUPS: [(&str, &[&str]); 8] = [
+    (
+        "Daily work",
+        &[
+            "status",
+            "explain",
+            "topics",
+            "consume",
+            "produce",
+            "consumer-groups",
+            "schemas",
+            "configs",
+            "acls",
+            "profile",
+        ],
+    ),
+    (WITH_SERVERS, &["dev", "server-stop", "zookeeper"]),
     (
         "Topics and records",
         &[
-            "topics",
-            "consume",
             "console-producer",
             "console-consumer",
             "console-share-consumer",
-            "schemas",
             "get-offsets",
             "delete-records",
         ],
@@ -38,7 +55,6 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Groups and transactions",
         &[
             "groups",
-            "consumer-groups",
             "share-groups",
             "streams-groups",
             "streams-application-reset",
@@ -47,21 +63,11 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ),
     (
         "Configuration and security",
-        &[
-            "configs",
-            "apply",
-            "export",
-            "client-metrics",
-            "acls",
-            "delegation-tokens",
-            "security",
-        ],
+        &["apply", "export", "client-metrics", "delegation-tokens", "security"],
     ),
     (
         "Operate a cluster",
         &[
-            "status",
-            "explain",
             "waste",
             "cluster",
             "mirror",
@@ -73,11 +79,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "features",
             "broker-api-versions",
             "support-bundle",
-            "allow-scale-down",
         ],
     ),
     (
-        "Measure and test",
+        ONLY_WITH_ALL,
         &[
             "producer-perf-test",
             "consumer-perf-test",
@@ -85,34 +90,39 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "verifiable-producer",
             "verifiable-consumer",
             "prove",
+            "test-cluster",
+            "allow-scale-down",
+            "generate-secrets",
         ],
     ),
     ("Local files", &[]),
 ];
 
 /// Words of other programs, and ours for the same.
-const SYNONYMS: [(&str, &str); 5] = [
-    ("health", "status"),
-    ("produce", "console-producer"),
-    ("run", "start"),
-    ("serve", "start"),
-    ("users", "configs"),
-];
+const SYNONYMS: [(&str, &str); 4] = [("health", "status"), ("run", "start"), ("serve", "start"), ("users", "configs")];
 
 /// A shorter word is a part of too many names.
 const PART_CHARS_MIN: usize = 3;
 
-pub(crate) fn overview() -> String {
+pub(crate) fn overview(all: bool) -> String {
     let line = |name: &str, about: &str| format!("  {name:<26} {about}\n");
     let mut text = String::from("Usage: dohle TOOL [OPTIONS]        (dohle help TOOL lists the options)\n");
-    for (index, (title, names)) in GROUPS.iter().enumerate() {
+    for (title, names) in GROUPS.iter().filter(|(title, _)| all || *title != ONLY_WITH_ALL) {
         text += &format!("\n{title}:\n");
-        text.extend(SERVERS.iter().filter(|_| index == 0).map(|(name, about)| line(name, about)));
+        text.extend(
+            SERVERS
+                .iter()
+                .filter(|_| *title == WITH_SERVERS)
+                .map(|(name, about)| line(name, about)),
+        );
         let named = names.iter().filter_map(|name| crate::find(name));
         let ungrouped = TOOLS
             .iter()
             .filter(|tool| names.is_empty() && !GROUPS.iter().any(|(_, names)| names.contains(&tool.name)));
         text.extend(named.chain(ungrouped).map(|tool| line(tool.name, tool.about)));
+    }
+    if !all {
+        text += "\ndohle help --all also lists the tools for tests and Helm charts.\n";
     }
     text
 }
@@ -122,7 +132,7 @@ pub(crate) fn unknown_tool(name: &str) -> String {
         [] => String::new(),
         names => format!(" Did you mean {}?", names.join(" or ")),
     };
-    format!("Unknown tool {name:?}.{hint}\ndohle --help lists all tools.")
+    format!("Unknown tool {name:?}.{hint}\ndohle help --all lists all tools.")
 }
 
 fn suggestions(typed: &str) -> Vec<&'static str> {
@@ -167,7 +177,7 @@ mod tests {
             ("topic", &["topics"]),
             ("kafka-topics.sh", &["topics"]),
             ("consumer-group", &["consumer-groups"]),
-            ("produce", &["console-producer"]),
+            ("health", &["status"]),
             ("perf", &["producer-perf-test", "consumer-perf-test"]),
             ("xylophone", &[]),
             ("", &[]),
@@ -178,7 +188,8 @@ mod tests {
 
     #[test]
     fn every_tool_is_listed_once() {
-        let text = overview();
+        let text = overview(true);
+        assert!(!overview(false).contains("verifiable-producer"));
         assert!(
             TOOLS.iter().all(|tool| text.matches(&format!("\n  {} ", tool.name)).count() == 1),
             "{text}"

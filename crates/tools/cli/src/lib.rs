@@ -52,6 +52,7 @@ pub use commands::status::status_as_json;
 use dohle_protocol::version;
 use dohle_service::logging;
 pub use manual::command_reference;
+pub use profiles::{add_profile, warn_of_unused_profile};
 pub use secrets::secret_start;
 use tool::{TOOLS, Tool};
 
@@ -70,11 +71,11 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
         return code;
     }
     let Some(name) = arguments.next() else {
-        eprint!("{}", help::overview());
+        eprint!("{}", help::overview(false));
         return ExitCode::FAILURE;
     };
     match name.to_str() {
-        Some("help" | "--help" | "-h") => output::print_and_exit(&help::overview()),
+        Some("help" | "--help" | "-h") => output::print_and_exit(&help::overview(arguments.any(|word| word == "--all"))),
         Some("version" | "--version" | "-V") => output::print_and_exit(&format!("dohle {}\n", version::description())),
         Some(server @ ("rest" | "schema-registry")) => {
             eprintln!("dohle {server} has one action: dohle {server} start");

@@ -139,7 +139,19 @@ pub(crate) const BUNDLE_JOURNAL_LINES_MAX: usize = 100_000;
 /// A shorter secret is hidden only next to its key: it would match ordinary text everywhere.
 pub(crate) const BUNDLE_SECRET_BYTES_MIN: usize = 4;
 
-/// Requests that `dohle schemas` has in flight while it reads a registry.
+/// Topics that `apply` and `configs --describe` put into one request.
+pub(crate) const TOPICS_PER_BATCH: usize = 100;
+
+/// Requests that `apply` and `configs --describe` have in flight, where each is about one item.
+pub(crate) const ADMIN_REQUESTS_IN_FLIGHT: usize = 16;
+
+/// How long `topics --sort-by-size` waits for the sizes of tiered topics.
+pub(crate) const TIERED_SIZES_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a completion waits for the cluster's names.
+pub(crate) const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Requests that `dohle schemas` has in flight.
 pub(crate) const REGISTRY_REQUESTS_IN_FLIGHT: usize = 8;
 
 /// The entries that it asks for in one page of a list, and in all its pages.

@@ -9,7 +9,7 @@ use std::process;
 use anyhow::{Context, ensure};
 use clap::Command;
 
-use crate::tool::TOOLS;
+use crate::tool::{TOOLS, Tool};
 
 mod help_text;
 mod reference;
@@ -30,7 +30,7 @@ const SERVERS: &[&[&str]] = &[
     &["zookeeper", "recover"],
 ];
 
-/// Between [`flags_of`] and [`hand_over`].
+/// Between [`flags_of_tool`] and [`hand_over`].
 enum FlagsRequest {
     Open,
     Done(Box<Command>),
@@ -49,10 +49,9 @@ pub(crate) fn hand_over(flags: impl FnOnce() -> Command) -> bool {
     })
 }
 
-/// `run` starts a tool.
-fn flags_of<T>(run: impl FnOnce() -> T) -> Option<Command> {
+pub(crate) fn flags_of_tool(tool: &Tool) -> Option<Command> {
     FLAGS_REQUEST.set(Some(FlagsRequest::Open));
-    run();
+    tool.run(&["--help".into()]);
     match FLAGS_REQUEST.take()? {
         FlagsRequest::Done(flags) => Some(*flags),
         FlagsRequest::Open => None,
@@ -86,7 +85,7 @@ fn tools() -> anyhow::Result<Command> {
         .about("Distributed event log that speaks the Apache Kafka protocol: its servers and its tools")
         .disable_help_subcommand(true);
     for tool in TOOLS {
-        let flags = flags_of(|| tool.run(&["--help".into()])).with_context(|| format!("cannot get the options of {}", tool.name))?;
+        let flags = flags_of_tool(tool).with_context(|| format!("cannot get the options of {}", tool.name))?;
         dohle = dohle.subcommand(flags.name(tool.name));
     }
     Ok(dohle)

@@ -7,22 +7,25 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 use dohle_client::Properties;
 
-use crate::output::quoted;
+use crate::arguments::matches_of;
+use crate::schema_registry::URL_KEY;
 use crate::zookeeper::ZookeeperFlag;
 
 mod store;
+mod target;
 mod variables;
 
 pub(crate) use store::Store;
-use variables::Variables;
+pub(crate) use target::{KEEPER_KEY, Target};
 pub(crate) use variables::variable_names;
 
 const FLAG: &str = "--profile";
+const SERVERS: &str = "bootstrap.servers";
 /// Set by the scripts in `bin/`.
 const DISABLED: &str = "DOHLE_NO_PROFILE";
 /// The value of `--command-config` that stands for credentials in environment variables.
@@ -33,72 +36,133 @@ const SERVER_IDS: [&str; 3] = ["bootstrap_server", "bootstrap_controller", "serv
 /// The ids of those that name a file with credentials, which may name a server too.
 const CONFIG_IDS: [&str; 2] = ["command_config", "admin_config"];
 
-static CREDENTIALS: OnceLock<Properties> = OnceLock::new();
+/// The id of the argument that names a schema registry.
+const REGISTRY_ID: &str = "schema_registry";
 
-/// A server, and how to authenticate to it.
-struct Target {
-    /// Where it comes from, for the user.
-    source: String,
-    servers: String,
-    config: Option<PathBuf>,
+/// The target that this process uses.
+static ACTIVE: OnceLock<Target> = OnceLock::new();
+
+/// The profile, or the environment, that has supplied this command's server.
+pub(crate) fn active() -> Option<&'static Target> {
+    ACTIVE.get()
 }
 
-/// The client settings that `file` stands for, if it is not a real file.
+/// The client settings that `file` stands for, if it is that of the active target.
 pub(crate) fn credentials(file: &Path) -> Option<&'static Properties> {
-    CREDENTIALS.get().filter(|_| file == Path::new(ENVIRONMENT))
+    active()
+        .filter(|target| target.config.as_deref() == Some(file))
+        .map(|target| &target.kafka)
+}
+
+/// Whether `file` stands for environment variables.
+pub(crate) fn is_environment(file: &Path) -> bool {
+    file == Path::new(ENVIRONMENT)
 }
 
 /// The arguments, without `--profile` and with the flags that the profile or the environment supplies.
 pub(crate) fn complete(command: &Command, arguments: &[OsString]) -> anyhow::Result<Vec<OsString>> {
-    if !connects(command) || command.get_name() == "dohle profile" {
+    if !takes_profile(command) {
         return Ok(arguments.to_vec());
     }
     let (named, mut arguments) = take_flag(arguments)?;
-    if named.is_none() && is_kafka_script() {
-        return Ok(arguments);
-    }
-    let is_by_zookeeper = ZookeeperFlag::among(&arguments).is_some();
     ensure!(
-        named.is_none() || !is_by_zookeeper,
+        named.is_none() || ZookeeperFlag::among(&arguments).is_none(),
         "Only one of {FLAG} and --zookeeper can be given."
     );
     let mut command = command.clone();
     // The tool reports the error, or prints its help.
-    let Ok(matches) = command.try_get_matches_from_mut(&arguments) else {
+    let Ok(matches) = matches_of(&mut command, &arguments) else {
         return Ok(arguments);
     };
-    let has_server = is_set(&matches, &SERVER_IDS) || arguments.iter().any(|argument| sets_server(argument));
-    let has_config = is_set(&matches, &CONFIG_IDS);
-    let target = match named {
-        Some(_) if has_server || has_config => {
-            bail!("{FLAG} supplies the server and the credentials: omit it, or omit the flags for those.")
-        }
-        Some(name) => of_profile(&name)?,
-        None if has_server => return Ok(arguments),
-        None => match implicit()? {
-            Some(target) if has_config => {
-                eprintln!(
-                    "Not using {}: a command with its own properties file also needs its own --bootstrap-server",
-                    target.source
-                );
-                return Ok(arguments);
-            }
-            Some(target) => {
-                eprintln!("Using {}: {}", target.source, target.servers);
-                target
-            }
-            None => return Ok(arguments),
-        },
+    let only_registry = !connects(&command);
+    let has_server = match only_registry {
+        // With both flags, the profile supplies only the credentials.
+        true => named.is_none() && is_set(&matches, &[REGISTRY_ID]),
+        false => is_set(&matches, &SERVER_IDS) || arguments.iter().any(|argument| sets_server(argument)),
     };
+    let Some(target) = choose(named.as_deref(), has_server, is_set(&matches, &CONFIG_IDS))? else {
+        return Ok(arguments);
+    };
+    let target = ACTIVE.get_or_init(|| target);
+    if only_registry {
+        return Ok(arguments);
+    }
+    target.announce(&target.servers);
     // Flags of the tool itself precede its action. Those of an action follow it.
     let at = match has_server_flag(&command) {
         true => 0,
         false => arguments.iter().position(|argument| argument == "--").unwrap_or(arguments.len()),
     };
     let mut flags = vec![OsString::from(format!("--bootstrap-server={}", target.servers))];
-    flags.extend(target.config.into_iter().flat_map(|file| ["--command-config".into(), file.into()]));
+    flags.extend(target.config.iter().flat_map(|file| ["--command-config".into(), file.into()]));
     arguments.splice(at..at, flags);
     Ok(arguments)
+}
+
+/// The target of a command that has `--profile`, a server or credentials of its own, or none of them.
+pub(crate) fn choose(named: Option<&str>, has_server: bool, has_config: bool) -> anyhow::Result<Option<Target>> {
+    if let Some(name) = named {
+        ensure!(
+            !has_server && !has_config,
+            "{FLAG} supplies the server and the credentials: omit it, or omit the flags for those."
+        );
+        return Target::of_profile(name).map(Some);
+    }
+    if has_server || is_kafka_script() {
+        return Ok(None);
+    }
+    let target = Target::implicit()?;
+    if let Some(target) = target.as_ref().filter(|_| has_config) {
+        eprintln!(
+            "Not using {}: a command with its own properties file also needs its own server",
+            target.source
+        );
+        return Ok(None);
+    }
+    Ok(target)
+}
+
+/// Completes the settings of `dohle tables`, which are properties instead of flags.
+pub fn add_profile(named: Option<&str>, settings: &mut Properties) -> Result<(), String> {
+    let (has_server, has_config) = (settings.get(SERVERS).is_some(), settings.keys().any(is_security_key));
+    let Some(target) = choose(named, has_server, has_config).map_err(|error| format!("{error:#}"))? else {
+        return Ok(());
+    };
+    target.announce(&target.servers);
+    // Credentials go only to the profile's own servers.
+    let names_registry = settings.get(URL_KEY).is_some_and(|url| !target.may_reach_registry(url));
+    let names_catalog = settings.get("catalog.uri").or(settings.get("location")).is_some();
+    for (section, is_used) in [(&target.registry, !names_registry), (&target.catalog, !names_catalog)] {
+        for key in section.keys().filter(|_| is_used) {
+            settings.set_default(key, section.get(key).unwrap_or_default());
+        }
+    }
+    // Its other settings, such as a group, are not meant for the writer of tables.
+    for key in target.kafka.keys().filter(|key| is_security_key(key)) {
+        settings.set(key, target.kafka.get(key).unwrap_or_default());
+    }
+    settings.set(SERVERS, target.servers);
+    Ok(())
+}
+
+/// For the REST proxy and the registry, which would lend the profile's credentials to everybody who reaches their port.
+pub fn warn_of_unused_profile(arguments: &[OsString]) {
+    let is_help = |argument: &OsString| argument == "--help" || argument == "-h";
+    let is_server = |argument: &OsString| argument.as_encoded_bytes().starts_with(b"--bootstrap-server") || sets_server(argument);
+    if !arguments.iter().any(is_help)
+        && let Ok(Some(target)) = choose(None, arguments.iter().any(is_server), false)
+    {
+        eprintln!("Not using {}: a server takes its cluster from its own settings", target.source);
+    }
+}
+
+fn is_security_key(key: &str) -> bool {
+    ["security.", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
+}
+
+pub(crate) fn takes_profile(command: &Command) -> bool {
+    let has_registry_flag = command.get_arguments().any(|argument| argument.get_id() == REGISTRY_ID);
+    (connects(command) || has_registry_flag) && command.get_name().trim_start_matches("dohle ") != "profile"
 }
 
 fn has_server_flag(command: &Command) -> bool {
@@ -130,7 +194,7 @@ fn is_set(matches: &ArgMatches, ids: &[&str]) -> bool {
 }
 
 /// The flag is not declared to the parser: it would make abbreviations such as `--pro` ambiguous.
-fn take_flag(arguments: &[OsString]) -> anyhow::Result<(Option<String>, Vec<OsString>)> {
+pub(crate) fn take_flag(arguments: &[OsString]) -> anyhow::Result<(Option<String>, Vec<OsString>)> {
     let (mut name, mut rest) = (None, Vec::new());
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
@@ -148,40 +212,4 @@ fn take_flag(arguments: &[OsString]) -> anyhow::Result<(Option<String>, Vec<OsSt
         ensure!(name.replace(value.to_owned()).is_none(), "{FLAG} can be given only once");
     }
     Ok((name, rest))
-}
-
-fn of_profile(name: &str) -> anyhow::Result<Target> {
-    let store = Store::locate()?;
-    Ok(Target {
-        source: format!("profile {}", quoted(name)),
-        servers: store.servers(name)?,
-        config: Some(store.file(name)?),
-    })
-}
-
-/// The environment takes precedence over the current profile.
-fn implicit() -> anyhow::Result<Option<Target>> {
-    let variables = Variables::read(|name| std::env::var_os(name))?;
-    let Some(servers) = variables.servers().map(str::to_owned) else {
-        if let Some(warning) = variables.without_server() {
-            eprintln!("{warning}");
-        }
-        let name = match variables.profile() {
-            Some(name) => Some(name.to_owned()),
-            None => Store::locate().ok().map(|store| store.current()).transpose()?.flatten(),
-        };
-        return name.map(|name| of_profile(&name)).transpose();
-    };
-    let config = match variables.credentials()? {
-        Some(properties) => {
-            CREDENTIALS.get_or_init(|| properties);
-            Some(PathBuf::from(ENVIRONMENT))
-        }
-        None => variables.command_config().map(PathBuf::from),
-    };
-    Ok(Some(Target {
-        source: variables::SERVER.to_owned(),
-        servers,
-        config,
-    }))
 }

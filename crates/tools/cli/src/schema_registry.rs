@@ -3,12 +3,14 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use anyhow::anyhow;
 use clap::Args;
 use dohle_client::Properties;
 use dohle_registry_client::{RegistryClient, RegistrySettings};
 use dohle_schema::{JsonStyle, SchemaType};
 
 use crate::arguments::{UsageError, usage};
+use crate::profiles::{self, Target};
 
 pub(crate) const URL_KEY: &str = "schema.registry.url";
 const DEFAULT_URL: &str = "http://localhost:8081";
@@ -29,14 +31,21 @@ impl RegistryArgs {
     /// Takes the registry's settings out of `kafka`, which must have its `bootstrap.servers` by now. `None` if nothing names a registry
     /// and the cluster is not the default one. Nothing is sent yet.
     pub(crate) fn client(&self, kafka: &mut Properties) -> anyhow::Result<Option<RegistryClient>> {
+        let has_default = is_default_cluster(kafka.get("bootstrap.servers").unwrap_or_default());
+        optional_client(&self.settings(), kafka, profiles::active(), has_default)
+    }
+
+    pub(crate) fn settings(&self) -> Properties {
         let mut own = Properties::default();
         if let Some(url) = &self.schema_registry {
             own.set(URL_KEY, url.as_str());
         }
-        let is_default = |server| DEFAULT_CLUSTER.contains(&server);
-        let has_default = dohle_text::setting::list(kafka.get("bootstrap.servers").unwrap_or_default()).any(is_default);
-        optional_client(&own, kafka, has_default)
+        own
     }
+}
+
+fn is_default_cluster(servers: &str) -> bool {
+    dohle_text::setting::list(servers).any(|server| DEFAULT_CLUSTER.contains(&server))
 }
 
 /// The beginning of a tool's name, that of its Java classes, and the type of its schemas.
@@ -79,17 +88,30 @@ pub(crate) fn type_of_file(file: &Path) -> Option<SchemaType> {
     }
 }
 
-/// Each setting comes from `own`, or else is taken out of `kafka`, the settings for the cluster.
+/// For a tool that cannot do without a registry. As in Confluent's tools it has a default, but not beside a profile of another cluster.
 pub(crate) fn registry_client(own: &Properties, kafka: &mut Properties) -> anyhow::Result<RegistryClient> {
-    match optional_client(own, kafka, true)? {
-        Some(client) => Ok(client),
-        None => usage(format!("{URL_KEY} is not set")),
-    }
+    let target = profiles::active();
+    let has_default = target.is_none_or(|target| is_default_cluster(&target.servers));
+    optional_client(own, kafka, target, has_default)?.ok_or_else(|| match target {
+        Some(Target { source, .. }) => {
+            anyhow!("{source} names no schema registry: add {URL_KEY} to its settings, or pass --schema-registry")
+        }
+        None => anyhow!("{URL_KEY} is not set"),
+    })
 }
 
-fn optional_client(own: &Properties, kafka: &mut Properties, has_default: bool) -> anyhow::Result<Option<RegistryClient>> {
+/// Each setting comes from `own`, or else is taken out of `kafka`, the settings for the cluster, or else comes from the target.
+fn optional_client(
+    own: &Properties,
+    kafka: &mut Properties,
+    target: Option<&Target>,
+    has_default: bool,
+) -> anyhow::Result<Option<RegistryClient>> {
     let cluster = kafka.clone();
-    let mut setting = |key: &str| own.get(key).map(str::to_owned).or(kafka.remove(key));
+    let url = own.get(URL_KEY).or(cluster.get(URL_KEY));
+    let target = target.filter(|target| url.is_none_or(|url| target.may_reach_registry(url)));
+    let of_target = |key: &str| Some(target?.registry.get(key)?.to_owned());
+    let mut setting = |key: &str| own.get(key).map(str::to_owned).or(kafka.remove(key)).or_else(|| of_target(key));
     let mut with_default = |key: &str| setting(key).or((key == URL_KEY && has_default).then(|| DEFAULT_URL.to_owned()));
     let settings = RegistrySettings::read(&mut with_default, &cluster);
     let client = settings.and_then(|settings| settings.has_url().then(|| settings.client()).transpose());
@@ -107,6 +129,23 @@ pub(crate) fn json_style(properties: &Properties) -> anyhow::Result<JsonStyle> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_default_cluster_has_the_default_registry() {
+        let url = |flag: Option<&str>, pairs: &str| {
+            let mut kafka = Properties::default();
+            pairs.split(' ').for_each(|pair| kafka.add_pair(pair).unwrap());
+            let schema_registry = flag.map(str::to_owned);
+            let client = RegistryArgs { schema_registry }.client(&mut kafka).unwrap();
+            assert_eq!(Vec::from_iter(kafka.keys()), ["bootstrap.servers"]);
+            client.map(|client| client.urls())
+        };
+        assert_eq!(url(None, "bootstrap.servers=localhost:9092").as_deref(), Some(DEFAULT_URL));
+        assert_eq!(url(None, "bootstrap.servers=localhost:19092"), None);
+        let named = "bootstrap.servers=localhost:9092 schema.registry.url=http://a:1";
+        assert_eq!(url(None, named).as_deref(), Some("http://a:1"));
+        assert_eq!(url(Some("http://b:1"), named).as_deref(), Some("http://b:1"));
+    }
 
     #[test]
     fn an_alias_adds_its_class_unless_one_is_set() {

@@ -22,6 +22,11 @@ const UNITS: [(&str, i64); 7] = [
     ("w", 604_800_000),
 ];
 
+/// The help of a flag that takes a time.
+pub(crate) fn time_help(purpose: &str) -> String {
+    format!("{purpose}: {TIME_FORMS}")
+}
+
 /// A time in one of the [`TIME_FORMS`], as milliseconds since 1970. Its flag needs `allow_hyphen_values`.
 pub(crate) fn parse_time_ms(text: &str) -> anyhow::Result<i64> {
     time_ms(text.trim(), now_ms()).ok_or_else(|| anyhow::anyhow!("Unparseable date: {text:?}. Give a time as {TIME_FORMS}"))

@@ -287,7 +287,7 @@ mod tests {
             let exit = |argument: &str| format!("{:?}", tool.run(&[argument.into()]));
             assert_eq!(exit("--help"), format!("{:?}", ExitCode::SUCCESS), "{}", tool.name);
             assert_eq!(exit("--no-such-flag"), format!("{:?}", ExitCode::FAILURE), "{}", tool.name);
-            assert!(overview().contains(tool.name) && overview().contains(tool.about));
+            assert!(overview(true).contains(tool.name) && overview(true).contains(tool.about));
         }
     }
 }

@@ -19,6 +19,7 @@ Commands:
 
 Options:
   --bootstrap-server <HOST:PORT>  comma-separated brokers (bootstrap.servers) [default: localhost:9092]
+  --profile <NAME>                takes the cluster, the registry and the catalog from a saved profile
   --topic <REGEX>                 topics that each get a table of the same name (topics); repeatable
   --location <PATH>               the directory or the URL of a store that holds the tables (location)
   --schema-registry <URL>         takes the columns from this schema registry (schema.registry.url)
@@ -50,6 +51,7 @@ pub(crate) enum Action {
 pub(crate) struct Arguments {
     pub(crate) action: Action,
     pub(crate) prints_json: bool,
+    pub(crate) profile: Option<String>,
     pub(crate) properties: Properties,
 }
 
@@ -66,7 +68,7 @@ impl Arguments {
             _ => return Err("the first argument must be run, describe or verify. Try `dohle tables --help`.".to_owned()),
         };
         let mut prints_json = false;
-        let mut file = None;
+        let (mut file, mut profile) = (None, None);
         let mut pairs = Vec::new();
         let mut topics = Vec::new();
         while let Some(word) = words.next() {
@@ -83,6 +85,7 @@ impl Arguments {
             }
             match flag {
                 "-h" | "--help" => return Ok(None),
+                "--profile" => profile = Some(value()?.to_owned()),
                 "--topic" => topics.push(value()?),
                 "--set" => pairs.push(value()?.to_owned()),
                 "--once" if inline.is_some() => return Err("--once takes no value".to_owned()),
@@ -108,6 +111,7 @@ impl Arguments {
         Ok(Some(Arguments {
             action,
             prints_json,
+            profile,
             properties,
         }))
     }

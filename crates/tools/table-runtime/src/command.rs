@@ -34,8 +34,11 @@ pub(crate) struct Report {
     pub(crate) notes: Vec<String>,
 }
 
-pub fn main_tables(arguments: &[OsString], memory: Memory) -> ExitCode {
-    match run(arguments, memory) {
+/// Adds to the settings those of the named profile, or of the current one.
+type AddProfile = fn(Option<&str>, &mut dohle_client::Properties) -> Result<(), String>;
+
+pub fn main_tables(arguments: &[OsString], memory: Memory, add_profile: AddProfile) -> ExitCode {
+    match run(arguments, memory, add_profile) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // Standard error may be closed.
@@ -52,10 +55,11 @@ pub async fn run_tables(arguments: &[OsString], stop: CancellationToken, output:
     execute(&arguments, stop, output).await
 }
 
-fn run(arguments: &[OsString], memory: Memory) -> Result<(), String> {
+fn run(arguments: &[OsString], memory: Memory, add_profile: AddProfile) -> Result<(), String> {
     let Some(mut arguments) = Arguments::parse(arguments)? else {
         return print(USAGE);
     };
+    add_profile(arguments.profile.as_deref(), &mut arguments.properties)?;
     memory.set_default(&mut arguments.properties);
     let is_server = arguments.action == Action::Run;
     let (format, level) = if is_server {

@@ -122,6 +122,9 @@ pub struct MirrorResponse {
     pub error_message: Option<String>,
     /// The state after the operation.
     pub mirrors: Vec<MirrorStatus>,
+    /// The random id of the broker process that responds. It tells a cluster from a started backup, which has the same cluster id.
+    #[field(tag = 0)]
+    pub incarnation_id: Uuid,
     pub unknown_tagged_fields: TaggedFields,
 }
 

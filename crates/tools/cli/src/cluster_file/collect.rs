@@ -10,6 +10,7 @@ use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::{Acl, AclFilter};
 
 use super::{GroupConfigs, Quotas, Topic};
+use crate::connect::pipelined;
 
 pub(crate) async fn topics(admin: &Admin, is_meant: impl Fn(&cluster_metadata::Topic) -> bool) -> anyhow::Result<BTreeMap<String, Topic>> {
     let mut listed = admin.list_topics().await.context("Failed to list topics")?;
@@ -45,13 +46,13 @@ pub(crate) async fn topics(admin: &Admin, is_meant: impl Fn(&cluster_metadata::T
 
 /// Groups without a configuration of their own are left out.
 pub(crate) async fn groups(admin: &Admin, names: impl IntoIterator<Item = &String>) -> anyhow::Result<GroupConfigs> {
-    let mut groups = GroupConfigs::new();
-    for name in names {
+    let described = names.into_iter().map(async |name| {
         let entries = admin.describe_entity_configs(EntityType::Group, name, false).await;
         let entries = entries.with_context(|| format!("Failed to describe the configuration of group {name:?}"))?;
         let set = entries.into_iter().filter(|entry| entry.source == ConfigSource::Group);
-        groups.insert(name.clone(), set.filter_map(|entry| Some((entry.name, entry.value?))).collect());
-    }
+        anyhow::Ok((name.clone(), set.filter_map(|entry| Some((entry.name, entry.value?))).collect()))
+    });
+    let mut groups = GroupConfigs::from_iter(pipelined(described).await?);
     groups.retain(|_, configs| !configs.is_empty());
     Ok(groups)
 }

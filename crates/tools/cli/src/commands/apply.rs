@@ -12,7 +12,7 @@ use dohle_client::Admin;
 
 use crate::arguments::run_tool;
 use crate::cluster_file::{self, Plan, Problem, State, Wanted, collect};
-use crate::connect::{ServerArgs, block_on};
+use crate::connect::{ServerArgs, block_on, pipelined};
 use crate::input_file;
 use crate::listing::Format;
 use crate::output::plain;
@@ -127,13 +127,15 @@ async fn state(admin: &Admin, wanted: &Wanted) -> anyhow::Result<State> {
 }
 
 async fn preview(admin: &Admin, plan: &mut Plan) -> anyhow::Result<()> {
-    for altered in plan.altered.iter_mut().filter(|altered| !altered.configs.is_empty()) {
+    let changed = plan.altered.iter_mut().filter(|altered| !altered.configs.is_empty());
+    let previews = changed.map(async |altered| {
         let preview = admin.preview_topic_configs(&altered.topic, &steps::changes(&altered.configs)).await;
         let topic = &altered.topic;
         altered.preview =
             preview.with_context(|| format!("Nothing was changed: cannot count the records that topic {topic} would lose"))?;
-    }
-    Ok(())
+        anyhow::Ok(())
+    });
+    pipelined(previews).await.map(drop)
 }
 
 /// A reader who has gone does not keep the changes from being made.
@@ -173,18 +175,24 @@ fn ask(prompt: &str) -> io::Result<String> {
     Ok(line.trim().to_lowercase())
 }
 
-/// Stops at the first failure: most often the next steps would fail, too.
+/// Stops after the first batch with a failure: most often the next steps would fail, too.
 async fn carry_out(admin: &Admin, plan: &Plan) -> ExitCode {
     let steps = steps::steps(plan);
-    for (done, step) in steps.iter().enumerate() {
-        let Err(error) = step.make(admin).await else {
-            print_line(format_args!("Done: {step}\n"));
-            continue;
-        };
-        eprintln!("Not done: {step}: {}", plain(&error.to_string()));
-        steps[done + 1..].iter().for_each(|step| eprintln!("Not done: {step}"));
-        eprintln!("{done} of {} changes were applied. Apply the file again to continue.", steps.len());
-        return ExitCode::FAILURE;
+    let (mut tried, mut done) = (0, 0);
+    for batch in steps::batches(&steps) {
+        for (step, outcome) in batch.iter().zip(steps::make_batch(admin, batch).await) {
+            done += usize::from(outcome.is_ok());
+            match outcome {
+                Ok(()) => print_line(format_args!("Done: {step}\n")),
+                Err(error) => eprintln!("Not done: {step}: {}", plain(&error.to_string())),
+            }
+        }
+        tried += batch.len();
+        if done < tried {
+            steps[tried..].iter().for_each(|step| eprintln!("Not done: {step}"));
+            eprintln!("{done} of {} changes were applied. Apply the file again to continue.", steps.len());
+            return ExitCode::FAILURE;
+        }
     }
     ExitCode::SUCCESS
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use dohle_client::admin::cluster_info::DescribedBroker;
+use dohle_text::columns;
 
 use crate::arguments::{run_tool, usage};
 use crate::connect::{Bootstrap, block_on, connect_admin};
@@ -257,25 +258,16 @@ fn millis(ms: u32) -> Duration {
 }
 
 fn write_endpoints(out: &mut impl Write, brokers: &[DescribedBroker]) -> io::Result<()> {
-    let width = brokers
-        .iter()
-        .map(|described| described.broker.host.len())
-        .max()
-        .unwrap_or(0)
-        .max("HOST".len());
-    writeln!(
-        out,
-        "{:<10} {:<width$} {:<10} {:<10} {:<10} {:<15}",
-        "ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE"
-    )?;
+    let hosts = brokers.iter().map(|described| columns::width(&described.broker.host));
+    let widths = [10, hosts.max().unwrap_or(0).max("HOST".len()), 10, 10, 10, 15];
+    let headings = ["ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE"];
+    writeln!(out, "{}", columns::line(&headings, &widths, " "))?;
     for DescribedBroker { broker, is_fenced } in brokers {
+        let (id, port) = (broker.id.to_string(), broker.port.to_string());
         let rack = broker.rack.as_deref().unwrap_or("null");
         let state = if *is_fenced { "fenced" } else { "unfenced" };
-        writeln!(
-            out,
-            "{:<10} {:<width$} {:<10} {rack:<10} {state:<10} {:<15}",
-            broker.id, broker.host, broker.port, "broker"
-        )?;
+        let row: [&str; 6] = [&id, &broker.host, &port, rack, state, "broker"];
+        writeln!(out, "{}", columns::line(&row, &widths, " "))?;
     }
     Ok(())
 }

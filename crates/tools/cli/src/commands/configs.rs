@@ -12,7 +12,7 @@ use dohle_protocol::ErrorCode;
 
 use crate::arguments::{run_tool_reporting, usage};
 use crate::connect::{Bootstrap, ServerArgs, block_on, connect_admin};
-use crate::limits::DELETION_COUNT_TIMEOUT;
+use crate::limits::{DELETION_COUNT_TIMEOUT, TOPICS_PER_BATCH};
 use crate::listing::FormatFlag;
 use crate::output::stdout;
 use crate::secrets::{redacted, secret_start};
@@ -217,21 +217,32 @@ async fn describe(admin: &Admin, entity: Entity, all: bool, out: &mut impl Write
     if let Entity::Named(of_type, name) = &entity {
         return named::describe(admin, *of_type, name.as_deref(), all, out).await;
     }
-    for resource in resources(admin, entity).await? {
-        let entries = match admin.describe_configs(std::slice::from_ref(&resource), true).await {
-            Ok(mut described) => described.pop().unwrap_or_default(),
-            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
-                let Resource::Topic(topic) = resource else {
-                    return Err(error.into());
-                };
-                writeln!(out, "The topic '{topic}' doesn't exist and doesn't have dynamic config.")?;
-                continue;
+    let resources = resources(admin, entity).await?;
+    for some in resources.chunks(TOPICS_PER_BATCH) {
+        // One topic that was deleted meanwhile fails the whole batch.
+        if some.len() > 1
+            && matches!(some[0], Resource::Topic(_))
+            && let Ok(described) = admin.describe_configs(some, true).await
+        {
+            for (resource, entries) in some.iter().zip(described) {
+                write_configs(out, resource, entries, all)?;
             }
-            Err(error) => return Err(error.into()),
-        };
-        write_configs(out, &resource, entries, all)?;
+            continue;
+        }
+        for resource in some {
+            describe_one(admin, resource, all, out).await?;
+        }
     }
     Ok(())
+}
+
+async fn describe_one(admin: &Admin, resource: &Resource, all: bool, out: &mut impl Write) -> anyhow::Result<()> {
+    match (admin.describe_configs(std::slice::from_ref(resource), true).await, resource) {
+        (Err(error), Resource::Topic(topic)) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+            Ok(writeln!(out, "The topic '{topic}' doesn't exist and doesn't have dynamic config.")?)
+        }
+        (described, _) => Ok(write_configs(out, resource, described?.pop().unwrap_or_default(), all)?),
+    }
 }
 
 fn write_configs(out: &mut impl Write, resource: &Resource, mut entries: Vec<ConfigEntry>, all: bool) -> std::io::Result<()> {

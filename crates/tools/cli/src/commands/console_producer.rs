@@ -45,7 +45,7 @@ struct ProducerArgs {
         default_value = "localhost:9092"
     )]
     bootstrap_server: String,
-    /// Send one record at a time, each after the last one was acknowledged
+    /// Send one record at a time, each after the last one was acknowledged. Each still waits for --timeout, so add --timeout 0
     #[arg(long)]
     sync: bool,
     /// none, gzip, snappy, lz4 or zstd; gzip if given without a value
@@ -60,7 +60,7 @@ struct ProducerArgs {
     /// Back-off before each retry (retry.backoff.ms)
     #[arg(long, value_name = "MS")]
     retry_backoff_ms: Option<u64>,
-    /// How long a record may wait for a batch to fill, unless --sync (linger.ms)
+    /// How long a record may wait for a batch to fill (linger.ms) [default: 1000]
     #[arg(long, value_name = "MS")]
     timeout: Option<u64>,
     /// Write all lines in one transaction: consumers with isolation.level=read_committed see all of them at the end of the input, or none.

@@ -13,6 +13,7 @@ use dohle_client::admin::delegation_tokens::DelegationToken;
 use dohle_client::{Admin, ClientError};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::create_delegation_token::TokenPrincipal;
+use dohle_text::columns;
 use dohle_text::date_format::format_ms;
 
 use crate::arguments::{run_tool, usage};
@@ -201,10 +202,10 @@ fn print(args: &TokenArgs, heading: &str, tokens: &[DelegationToken]) -> anyhow:
 }
 
 fn write_row(out: &mut dyn Write, cells: [&str; 8]) -> io::Result<()> {
-    let [id, hmac, owner, requester, renewers, issue, expiry, max] = cells.map(plain);
     writeln!(
         out,
-        "\n{id:15} {hmac:30} {owner:15} {requester:15} {renewers:25} {issue:15} {expiry:15} {max:15}"
+        "\n{}",
+        columns::line(&cells.map(plain), &[15, 30, 15, 15, 25, 15, 15, 15], " ")
     )
 }
 

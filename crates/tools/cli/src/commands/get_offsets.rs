@@ -15,6 +15,7 @@ use crate::arguments::run_tool_reporting;
 use crate::connect::{Bootstrap, block_on, connect_admin};
 use crate::listing::{FormatFlag, Listing, known, row};
 use crate::output::stdout;
+use crate::time_text::{TIME_FORMS, parse_time_ms, time_help};
 use crate::topic_pattern::TopicPattern;
 
 mod partition_rules;
@@ -45,8 +46,10 @@ struct OffsetsArgs {
     /// Patterns of topics and their partitions, for example topic1:1,topic2:0-3,topic.*:5-,:-3
     #[arg(long, value_name = "PATTERN,...")]
     topic_partitions: Option<String>,
-    /// A time in ms, or -1 or latest, -2 or earliest, -3 or max-timestamp, -4 or earliest-local, -5 or latest-tiered,
-    /// -6 or earliest-pending-upload
+    #[arg(help = time_help(
+        "-1 or latest, -2 or earliest, -3 or max-timestamp, -4 or earliest-local, -5 or latest-tiered, -6 or earliest-pending-upload, \
+         or a time"
+    ))]
     #[arg(long, value_name = "TIME", default_value = "latest", allow_hyphen_values = true)]
     time: String,
     /// Leave out internal topics
@@ -151,10 +154,10 @@ fn parse_time(text: &str) -> anyhow::Result<i64> {
         "earliest-local" => Ok(at::EARLIEST_LOCAL),
         "latest-tiered" => Ok(at::LATEST_TIERED),
         "earliest-pending-upload" => Ok(at::EARLIEST_PENDING_UPLOAD),
-        number => number.parse().map_err(|_| {
+        number => number.parse().or_else(|_| parse_time_ms(number)).map_err(|_| {
             anyhow::anyhow!(
                 "Malformed time argument {text}. Please use -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / \
-                 -5 or latest-tiered / -6 or earliest-pending-upload, or a specified long format timestamp"
+                 -5 or latest-tiered / -6 or earliest-pending-upload, or a time: {TIME_FORMS}"
             )
         }),
     }
@@ -177,6 +180,7 @@ mod tests {
             assert_eq!(parse_time(number).unwrap(), parse_time(name).unwrap());
         }
         assert_eq!(parse_time("1500000000000").unwrap(), 1_500_000_000_000);
+        assert_eq!(parse_time("1970-01-02").unwrap(), 86_400_000);
         assert!(parse_time("xx").unwrap_err().to_string().contains("Malformed time argument xx"));
     }
 }

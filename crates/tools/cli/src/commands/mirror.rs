@@ -15,6 +15,7 @@ use dohle_protocol::messages::mirror::{self, MirrorRequest};
 
 use crate::arguments::run_tool;
 use crate::connect::block_on;
+use crate::profiles::Target;
 use args::{Action, Create, Filters, MirrorArgs, Resume};
 pub(crate) use report::headline;
 
@@ -41,14 +42,7 @@ fn of(operation: i8, name: &str) -> MirrorRequest {
 
 fn request(action: &Action) -> Result<MirrorRequest> {
     Ok(match action {
-        Action::Create(create) => MirrorRequest {
-            settings: settings(create),
-            source_config: create.source_config.as_deref().map(read_source_config).transpose()?,
-            start_time_ms: create.start_time.map_or(-1, |ms| ms.max(0)),
-            is_failback: create.failback,
-            timeout_ms: create.timeout.timeout_ms,
-            ..of(mirror::CREATE, &create.name)
-        },
+        Action::Create(create) => create_request(create)?,
         Action::List(_) => MirrorRequest::default(),
         Action::Describe { name, .. } => of(mirror::DESCRIBE, name.as_deref().unwrap_or_default()),
         Action::Pause(target) => of(mirror::PAUSE, &target.name),
@@ -97,13 +91,26 @@ fn request(action: &Action) -> Result<MirrorRequest> {
     })
 }
 
+fn create_request(create: &Create) -> Result<MirrorRequest> {
+    let (source, source_config) = source_of(&create.source, create.source_config.as_deref())?;
+    Ok(MirrorRequest {
+        settings: settings(create, source),
+        source_config,
+        start_time_ms: create.start_time.map_or(-1, |ms| ms.max(0)),
+        is_failback: create.failback,
+        timeout_ms: create.timeout.timeout_ms,
+        ..of(mirror::CREATE, &create.name)
+    })
+}
+
 fn resume_request(resume: &Resume) -> Result<MirrorRequest> {
+    let (source, source_config) = source_of(resume.source.as_deref().unwrap_or_default(), resume.source_config.as_deref())?;
     Ok(MirrorRequest {
         settings: MirrorSettings {
-            source: resume.source.clone().unwrap_or_default(),
+            source,
             ..exclusions(&resume.exclude_topics, &resume.exclude_groups)
         },
-        source_config: resume.source_config.as_deref().map(read_source_config).transpose()?,
+        source_config,
         throttle: resume.throttle.unwrap_or(-1),
         accepts_loss: resume.skip_holes,
         ..of(mirror::RESUME, &resume.target.name)
@@ -129,9 +136,9 @@ fn exclusions(topics: &[String], groups: &[String]) -> MirrorSettings {
     }
 }
 
-fn settings(create: &Create) -> MirrorSettings {
+fn settings(create: &Create, source: String) -> MirrorSettings {
     MirrorSettings {
-        source: create.source.clone(),
+        source,
         topics: patterns(&create.topics),
         excluded_topics: patterns(&create.exclude_topics),
         groups: patterns(&create.groups),
@@ -160,9 +167,23 @@ fn split_patterns(list: &str) -> Vec<String> {
     parts.map(|part| part.trim().to_owned()).collect()
 }
 
+/// The address and the client settings of `--source` and `--source-config`. A source without a port is a profile.
+fn source_of(source: &str, config: Option<&Path>) -> Result<(String, Option<Vec<Setting>>)> {
+    if source.is_empty() || source.contains(':') {
+        let properties = config.map(Properties::from_file).transpose()?;
+        return Ok((source.to_owned(), properties.map(source_settings).transpose()?));
+    }
+    let target = Target::of_profile(source).context("--source takes HOST:PORT or a profile")?;
+    ensure!(
+        config.is_none(),
+        "The {} supplies the credentials: omit --source-config.",
+        target.source
+    );
+    Ok((target.servers, Some(source_settings(target.kafka)?)))
+}
+
 /// The brokers open the key stores, so a PEM trust store that is on this machine is sent as text.
-fn read_source_config(path: &Path) -> Result<Vec<Setting>> {
-    let mut properties = Properties::from_file(path)?;
+fn source_settings(mut properties: Properties) -> Result<Vec<Setting>> {
     let trusted = properties
         .get("ssl.truststore.location")
         .and_then(|file| std::fs::read_to_string(file.trim()).ok());

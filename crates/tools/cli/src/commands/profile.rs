@@ -24,6 +24,9 @@ enum ProfileArgs {
         /// The server(s) to connect to [default: bootstrap.servers of the property file]
         #[arg(long, value_name = "HOST:PORT,...")]
         bootstrap_server: Option<String>,
+        /// The cluster's schema registry [default: schema.registry.url of the property file]
+        #[arg(long, value_name = "URL,...")]
+        schema_registry: Option<String>,
         /// Property file with settings for the client, which are copied into the profile
         #[arg(long, value_name = "FILE")]
         command_config: Option<PathBuf>,
@@ -55,9 +58,15 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
             ProfileArgs::Create {
                 name,
                 bootstrap_server,
+                schema_registry,
                 command_config,
             } => {
-                let file = store.create(name, bootstrap_server.as_deref(), command_config.as_deref())?;
+                let file = store.create(
+                    name,
+                    bootstrap_server.as_deref(),
+                    schema_registry.as_deref(),
+                    command_config.as_deref(),
+                )?;
                 println!(
                     "Saved {}. Pass --profile {name} to a tool, or run: dohle profile use {name}",
                     file.display()

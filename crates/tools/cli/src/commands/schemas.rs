@@ -7,7 +7,6 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
-use dohle_client::Properties;
 use dohle_registry_client::{Reference, RegistryClient, SchemaSource, path_segment};
 use dohle_schema::SchemaType;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -19,7 +18,8 @@ use crate::input_file::read_text;
 use crate::limits::REGISTRY_REQUESTS_IN_FLIGHT;
 use crate::listing::{Format, Listing, row};
 use crate::output::stdout;
-use crate::schema_registry::{URL_KEY, registry_client, type_of_file};
+use crate::profiles;
+use crate::schema_registry::{RegistryArgs, registry_client, type_of_file};
 
 mod export;
 mod import;
@@ -34,9 +34,8 @@ const NOT_PERMITTED: i32 = 42205;
 #[derive(Debug, Parser)]
 #[command(name = "dohle schemas", version, arg_required_else_help = true)]
 struct SchemasArgs {
-    /// The registry; http://localhost:8081 unless --command-config sets schema.registry.url
-    #[arg(long, global = true, value_name = "URL,...")]
-    schema_registry: Option<String>,
+    #[command(flatten)]
+    registry: RegistryArgs,
     /// Property file with the registry's settings: basic.auth.user.info, bearer.auth.*, schema.registry.ssl.*
     #[arg(long, global = true, value_name = "FILE")]
     command_config: Option<PathBuf>,
@@ -59,6 +58,9 @@ enum Action {
         /// Compare with this version only, instead of those that the subject's compatibility level names
         #[arg(long, value_name = "N|latest")]
         version: Option<String>,
+        /// Output format
+        #[arg(long, value_enum, default_value = "table")]
+        format: Format,
     },
     /// Soft-delete a subject or one of its versions; its records can still be decoded
     Delete(DeleteArgs),
@@ -113,6 +115,9 @@ struct GetArgs {
     /// The id of the schema
     #[arg(long, conflicts_with = "version")]
     id: Option<u32>,
+    /// Output format. JSON also has the subject, version, id, type and references
+    #[arg(long, value_enum, default_value = "table")]
+    format: Format,
 }
 
 #[derive(Debug, Args)]
@@ -184,11 +189,15 @@ fn reference(text: &str) -> Result<Reference, &'static str> {
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     run_tool(arguments, |args: &SchemasArgs| {
-        let mut flags = Properties::default();
-        if let Some(url) = &args.schema_registry {
-            flags.set(URL_KEY, url.as_str());
+        let target = profiles::active();
+        let mut kafka = match target {
+            Some(target) => target.kafka.clone(),
+            None => properties_of(args.command_config.as_ref())?,
+        };
+        let registry = registry_client(&args.registry.settings(), &mut kafka)?;
+        if let Some(target) = target {
+            target.announce(&registry.urls());
         }
-        let registry = registry_client(&flags, &mut properties_of(args.command_config.as_ref())?)?;
         block_on(perform(&registry, &args.action))
     })
 }
@@ -207,7 +216,7 @@ async fn perform(registry: &RegistryClient, action: &Action) -> anyhow::Result<E
                 response["id"]
             )?;
         }
-        Action::Check { schema, version } => return check(registry, schema, version.as_deref()).await,
+        Action::Check { schema, version, format } => return check(registry, schema, version.as_deref(), *format).await,
         Action::Delete(args) => delete(registry, args).await?,
         Action::Compatibility(args) => setting(registry, args, &COMPATIBILITY, false).await?,
         Action::Mode { setting: args, force } => setting(registry, args, &MODE, *force).await?,
@@ -256,9 +265,14 @@ async fn list(registry: &RegistryClient, args: &ListArgs) -> anyhow::Result<()> 
         for (version, is_deleted) in versions.into_iter().skip(skipped) {
             let object = version_of(registry, subject, version).await?;
             let source = SchemaSource::from_json(&object)?;
-            let used = |reference: &Reference| format!("{}={}:{}", reference.name, reference.subject, reference.version);
-            let references: Vec<String> = source.references.iter().map(used).collect();
-            rows.push(row![subject, version, object["id"], source.kind.as_str(), is_deleted, references]);
+            rows.push(row![
+                subject,
+                version,
+                object["id"],
+                source.kind.as_str(),
+                is_deleted,
+                references(&source)
+            ]);
         }
         anyhow::Ok(rows)
     };
@@ -270,6 +284,12 @@ async fn list(registry: &RegistryClient, args: &ListArgs) -> anyhow::Result<()> 
     .print(args.format)
 }
 
+/// In the form of `--reference`.
+fn references(source: &SchemaSource) -> Vec<String> {
+    let used = |reference: &Reference| format!("{}={}:{}", reference.name, reference.subject, reference.version);
+    source.references.iter().map(used).collect()
+}
+
 async fn get(registry: &RegistryClient, args: &GetArgs) -> anyhow::Result<()> {
     let subject = args.subject.as_deref().unwrap_or_default();
     let path = match (args.id, args.version.as_deref()) {
@@ -278,13 +298,24 @@ async fn get(registry: &RegistryClient, args: &GetArgs) -> anyhow::Result<()> {
         (None, None | Some("latest")) => version_path(subject, "latest"),
         (None, Some(version)) => format!("{}?deleted=true", version_path(subject, path_segment(version))),
     };
-    let source = SchemaSource::from_json(&registry.request("GET", &path, None).await?)?;
+    let object = registry.request("GET", &path, None).await?;
+    let source = SchemaSource::from_json(&object)?;
     let mut out = stdout();
-    writeln!(out, "{}", source.text.trim_end())?;
+    match args.format {
+        Format::Table => writeln!(out, "{}", source.text.trim_end())?,
+        Format::Json => {
+            let id = args.id.map_or_else(|| object["id"].clone(), Value::from);
+            let described = json!({
+                "subject": object["subject"], "version": object["version"], "id": id, "type": source.kind.as_str(),
+                "references": references(&source), "schema": source.text,
+            });
+            writeln!(out, "{described}")?;
+        }
+    }
     Ok(out.flush()?)
 }
 
-async fn check(registry: &RegistryClient, args: &SchemaArgs, version: Option<&str>) -> anyhow::Result<ExitCode> {
+async fn check(registry: &RegistryClient, args: &SchemaArgs, version: Option<&str>, format: Format) -> anyhow::Result<ExitCode> {
     let version = version.map(|version| format!("/{}", path_segment(version))).unwrap_or_default();
     let normalize = if args.normalize { "&normalize=true" } else { "" };
     let path = format!(
@@ -295,18 +326,27 @@ async fn check(registry: &RegistryClient, args: &SchemaArgs, version: Option<&st
     let is_compatible = response["is_compatible"]
         .as_bool()
         .context("the registry's response has no is_compatible")?;
-    let mut report = format!(
-        "The schema is {}compatible with {}.\n",
-        if is_compatible { "" } else { "not " },
-        args.subject
-    );
+    let mut messages = Vec::new();
     // Otherwise a misspelt subject would pass every check unnoticed.
-    if is_compatible && versions(registry, &args.subject, false).await?.is_empty() {
-        report += "  The subject has no versions, so nothing was compared.\n";
+    let is_compared = !is_compatible || !versions(registry, &args.subject, false).await?.is_empty();
+    if !is_compared {
+        messages.push("The subject has no versions, so nothing was compared.");
     }
-    for message in response["messages"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        report += &format!("  {message}\n");
-    }
+    messages.extend(response["messages"].as_array().into_iter().flatten().filter_map(Value::as_str));
+    let report = match format {
+        Format::Json => {
+            let verdict = json!({"subject": args.subject, "compatible": is_compatible, "compared": is_compared, "messages": messages});
+            format!("{verdict}\n")
+        }
+        Format::Table => {
+            let verdict = format!(
+                "The schema is {}compatible with {}.\n",
+                if is_compatible { "" } else { "not " },
+                args.subject
+            );
+            messages.iter().fold(verdict, |text, message| text + "  " + message + "\n")
+        }
+    };
     // A closed pipe must not turn the verdict into success.
     let _ = stdout().write_all(report.as_bytes());
     Ok(if is_compatible { ExitCode::SUCCESS } else { ExitCode::FAILURE })

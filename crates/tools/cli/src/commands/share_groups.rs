@@ -24,7 +24,7 @@ use crate::group_tools::reset::{self, Target};
 use crate::group_tools::{ActionArgs, check_conflicts, delete, list, write_error};
 use crate::input_file::read_text;
 use crate::output::{stderr, stdout};
-use crate::time_text::parse_time_ms;
+use crate::time_text::{parse_time_ms, time_help};
 
 mod describe;
 
@@ -51,8 +51,7 @@ struct ShareGroupsArgs {
     /// To the latest offset
     #[arg(long, help_heading = "Reset offsets")]
     to_latest: bool,
-    /// To the first record at or after a time, in the form YYYY-MM-DDThh:mm:ss.sss, in UTC unless a zone follows
-    #[arg(long, value_name = "TIME", help_heading = "Reset offsets")]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, help = time_help("To the first record at or after a time"), help_heading = "Reset offsets")]
     to_datetime: Option<String>,
     /// To an offset, such as the one behind a record that cannot be processed
     #[arg(long, value_name = "OFFSET", help_heading = "Reset offsets")]

@@ -20,7 +20,7 @@ use crate::group_tools::plan_file::parse_plan;
 use crate::group_tools::reset::{Offsets, Target, commit, new_offsets};
 use crate::input_file::read_text;
 use crate::output::stdout;
-use crate::time_text::{parse_duration_ms, parse_time_ms};
+use crate::time_text::{parse_duration_ms, parse_time_ms, time_help};
 
 /// Reset a stopped Kafka Streams application, so that it processes its input again. Its local state must be deleted as well.
 #[derive(Debug, Parser)]
@@ -72,8 +72,7 @@ struct Position {
     /// Shift by this many records, forwards or backwards
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     shift_by: Option<i64>,
-    /// To the first record at or after a time, in the form YYYY-MM-DDThh:mm:ss.sss, in UTC unless a zone follows
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, help = time_help("To the first record at or after a time"))]
     to_datetime: Option<String>,
     /// To the first record that is not older than this, in the form PnDTnHnMnS
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]

@@ -15,12 +15,13 @@ use dohle_protocol::id::TopicId;
 use crate::arguments::{run_tool_reporting, usage};
 use crate::commands::cluster::replication_factor;
 use crate::connect::{ServerArgs, block_on};
-use crate::listing::{FormatFlag, Listing, row};
+use crate::listing::{Format, FormatFlag, Listing, row};
 use crate::output::stdout;
 use crate::topic_pattern::TopicPattern;
 use crate::zookeeper::ZookeeperFlag;
 
 mod describe;
+mod sizes;
 
 /// Create, delete, describe, or change a topic.
 #[derive(Debug, Parser)]
@@ -96,6 +97,9 @@ struct TopicsArgs {
     /// Leave out internal topics
     #[arg(long)]
     exclude_internal: bool,
+    /// With --list: show the bytes of one copy of each topic, tiered records included, and those of all replicas on disk; the largest first
+    #[arg(long)]
+    sort_by_size: bool,
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
@@ -179,6 +183,7 @@ fn check(args: &TopicsArgs, alters_configs: bool) -> anyhow::Result<()> {
         (by_hand, "replica-assignment", args.create || args.alter),
         (only_describe, "an option for --describe", args.describe),
         (args.if_exists, "if-exists", args.alter || args.delete || args.describe),
+        (args.sort_by_size, "sort-by-size", args.list),
         (args.if_not_exists, "if-not-exists", args.create),
         (args.exclude_internal, "exclude-internal", args.list || args.describe),
     ] {
@@ -234,6 +239,9 @@ async fn create(admin: &Admin, args: &TopicsArgs, out: &mut impl Write) -> anyho
 
 async fn list(admin: &Admin, args: &TopicsArgs, out: &mut impl Write) -> anyhow::Result<()> {
     let topics = matching_topics(admin, args).await?;
+    if args.sort_by_size {
+        return Box::pin(sizes::list(admin, &topics, args.listing.format.unwrap_or(Format::Table))).await;
+    }
     if let Some(format) = args.listing.format {
         let id = |topic: &Topic| (!topic.id.is_nil()).then(|| TopicId(topic.id).to_string());
         let rows = topics

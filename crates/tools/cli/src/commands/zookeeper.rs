@@ -5,6 +5,7 @@ use std::io::{BufRead, IsTerminal, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use dohle_keeper_client::Ensemble;
 use tokio::sync::mpsc;
@@ -13,6 +14,7 @@ use crate::arguments::run_tool;
 use crate::commands::server_stop::{Kind, stop, without_daemon_flag};
 use crate::connect::block_on;
 use crate::limits;
+use crate::profiles::{self, KEEPER_KEY};
 use crate::zookeeper::connect;
 
 mod command;
@@ -63,7 +65,7 @@ enum Action {
 
 #[derive(Debug, Args)]
 struct ShellArgs {
-    /// The connection string: servers and an optional chroot
+    /// The connection string: servers and an optional chroot. Without it, zookeeper.connect of --profile NAME or of the current profile
     #[arg(value_name = "HOST:PORT,...[/PATH]")]
     server: Ensemble,
     /// The command with its options
@@ -72,7 +74,14 @@ struct ShellArgs {
 }
 
 pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
-    run_tool(&without_daemon_flag(arguments), |args: &ZookeeperArgs| match &args.action {
+    let arguments = match with_ensemble_of_profile(without_daemon_flag(arguments)) {
+        Ok(arguments) => arguments,
+        Err(error) => {
+            eprintln!("{error:#}");
+            return ExitCode::FAILURE;
+        }
+    };
+    run_tool(&arguments, |args: &ZookeeperArgs| match &args.action {
         Action::Shell(shell) => block_on(run_shell(shell)),
         Action::Stop { config: Some(file), .. } => match ServerFile::read(file)?.data_dir()? {
             dir if dir.is_dir() => stop(Kind::Keeper, Some(&dir)),
@@ -84,6 +93,34 @@ pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
         Action::Stop { data_dir, .. } => stop(Kind::Keeper, data_dir.as_deref()),
         Action::Status { config } => block_on(ServerFile::read(config)?.print_status()),
     })
+}
+
+/// Inserts the connection string, if the shell's command or nothing stands in its place.
+fn with_ensemble_of_profile(arguments: Vec<OsString>) -> anyhow::Result<Vec<OsString>> {
+    if arguments.first().is_none_or(|action| action != "shell") {
+        return Ok(arguments);
+    }
+    // Behind a server, every word belongs to the command.
+    let lacks_server = |word: &OsString| {
+        word.to_str()
+            .is_some_and(|word| command::is_command(word) || word.starts_with("--profile"))
+    };
+    if !arguments.get(1).is_none_or(lacks_server) {
+        return Ok(arguments);
+    }
+    let (named, mut arguments) = profiles::take_flag(&arguments)?;
+    if let Some(target) = profiles::choose(named.as_deref(), false, false)? {
+        let missing = || {
+            format!(
+                "{} names no keeper: add {KEEPER_KEY} to its settings, or pass HOST:PORT",
+                target.source
+            )
+        };
+        let ensemble = target.keeper.as_deref().with_context(missing)?.trim();
+        target.announce(ensemble);
+        arguments.insert(1, ensemble.into());
+    }
+    Ok(arguments)
 }
 
 async fn run_shell(args: &ShellArgs) -> anyhow::Result<ExitCode> {

@@ -21,7 +21,7 @@ use crate::arguments::usage;
 use crate::input_file::read_text;
 use crate::limits::COMMITS_AT_ONCE;
 use crate::listing::{Listing, row};
-use crate::time_text::{parse_duration_ms, parse_time_ms};
+use crate::time_text::{parse_duration_ms, parse_time_ms, time_help};
 
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
@@ -46,8 +46,7 @@ pub(crate) struct ResetArgs {
     /// Shift by this many records, forwards or backwards
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     shift_by: Option<i64>,
-    /// To the first record at or after a time, in the form YYYY-MM-DDThh:mm:ss.sss, in UTC unless a zone follows
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, help = time_help("To the first record at or after a time"))]
     to_datetime: Option<String>,
     /// To the first record that is not older than this, in the form PnDTnHnMnS
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]

@@ -8,13 +8,14 @@ use anyhow::{Context, ensure};
 use dohle_client::Properties;
 use dohle_text::properties::{Style, format_line};
 
+use super::SERVERS;
 use crate::limits::PROFILE_NAME_BYTES_MAX;
 use crate::output::quoted;
 use crate::private_files;
+use crate::schema_registry::URL_KEY;
 
 const EXTENSION: &str = ".properties";
 const CURRENT: &str = "current";
-const SERVERS: &str = "bootstrap.servers";
 
 pub(crate) struct Store(PathBuf);
 
@@ -87,7 +88,13 @@ impl Store {
     }
 
     /// Copies the settings of `config` as they are written, so that config providers keep their secrets out of the profile.
-    pub(crate) fn create(&self, name: &str, servers: Option<&str>, config: Option<&Path>) -> anyhow::Result<PathBuf> {
+    pub(crate) fn create(
+        &self,
+        name: &str,
+        servers: Option<&str>,
+        registry: Option<&str>,
+        config: Option<&Path>,
+    ) -> anyhow::Result<PathBuf> {
         let file = self.file(name)?;
         ensure!(
             !file.exists(),
@@ -100,9 +107,10 @@ impl Store {
             let parsed = dohle_text::properties::parse(&bytes).with_context(|| config.display().to_string())?;
             settings.extend(parsed.into_iter().map(|property| (property.key, property.value)));
         }
-        if let Some(servers) = servers {
-            settings.retain(|(key, _)| key != SERVERS);
-            settings.insert(0, (SERVERS.to_owned(), servers.to_owned()));
+        for (flag_key, value) in [(URL_KEY, registry), (SERVERS, servers)] {
+            let Some(value) = value else { continue };
+            settings.retain(|(key, _)| key != flag_key);
+            settings.insert(0, (flag_key.to_owned(), value.to_owned()));
         }
         let has_servers = settings.iter().any(|(key, value)| key == SERVERS && !value.trim().is_empty());
         ensure!(

@@ -143,11 +143,5 @@ pub(super) async fn offsets(
 }
 
 fn largest_replicas(brokers: Vec<LogDirs>) -> BTreeMap<TopicPartition, i64> {
-    let dirs = brokers.into_iter().flat_map(|(_, dirs)| dirs.unwrap_or_default());
-    let mut sizes = BTreeMap::new();
-    for replica in dirs.flat_map(|dir| dir.replicas) {
-        let size = sizes.entry(replica.partition).or_default();
-        *size = replica.size_bytes.max(*size);
-    }
-    sizes
+    dohle_client::admin::log_dirs::largest_replicas(brokers.into_iter().flat_map(|(_, dirs)| dirs.unwrap_or_default()))
 }

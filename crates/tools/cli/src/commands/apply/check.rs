@@ -9,6 +9,8 @@ use dohle_text::nearest::nearest;
 
 use super::steps::{changes, new_topic};
 use crate::cluster_file::{Alteration, GroupChange, Plan, Problem, QuotaChange, WantedTopic};
+use crate::connect::pipelined;
+use crate::limits::TOPICS_PER_BATCH;
 
 /// Kafka's and Dohle's, to find the one that was meant; which of them there are, the cluster says.
 const TOPIC_CONFIGS: &[&str] = &[
@@ -57,32 +59,62 @@ const TOPIC_CONFIGS: &[&str] = &[
 /// The error is that nobody could tell.
 pub(super) async fn refusals(admin: &Admin, plan: &Plan) -> Result<Vec<Problem>, ClientError> {
     let mut problems = Vec::new();
-    for (name, topic) in &plan.created {
-        problems.extend(of_new(admin, name, topic).await?);
-    }
-    for altered in plan.altered.iter().filter(|altered| !altered.configs.is_empty()) {
-        problems.extend(of_altered(admin, altered).await?);
-    }
-    for altered in &plan.altered {
-        let Some((_, count)) = altered.partitions else { continue };
-        let what = refusal(admin.validate_partitions(&altered.topic, count).await)?;
-        problems.extend(what.map(|what| Problem::new(altered.line, format_args!("topic {}: partitions: {what}", altered.topic))));
-    }
-    for GroupChange { group, line, configs } in &plan.groups {
-        let what = refusal(admin.alter_entity_configs(EntityType::Group, group, &changes(configs), true).await)?;
-        problems.extend(what.map(|what| {
-            let named = configs.iter().find(|difference| what.contains(&difference.config));
-            Problem::new(
-                named.map_or(*line, |difference| difference.line),
-                format_args!("group {group}: {what}"),
-            )
-        }));
-    }
-    for QuotaChange { entity, rates } in &plan.quotas {
-        for (key, _, to) in rates {
-            let what = refusal(admin.validate_quotas(entity, &[(key.clone(), Some(to.value))]).await)?;
-            problems.extend(what.map(|what| Problem::new(to.line, format_args!("quotas of {entity}: {key}: {what}"))));
+    for some in Vec::from_iter(plan.created.iter()).chunks(TOPICS_PER_BATCH) {
+        let topics = Vec::from_iter(some.iter().map(|(name, topic)| new_topic(name, topic)));
+        let results = admin.create_topics(&topics, true).await?;
+        for (name, topic) in some.iter().filter(|(name, _)| !matches!(results.get(name.as_str()), Some(Ok(_)))) {
+            problems.extend(of_new(admin, name, topic).await?);
         }
+    }
+    problems.extend(
+        pipelined(plan.altered.iter().map(|altered| of_altered(admin, altered)))
+            .await?
+            .into_iter()
+            .flatten(),
+    );
+    problems.extend(
+        pipelined(plan.altered.iter().map(|altered| of_grown(admin, altered)))
+            .await?
+            .into_iter()
+            .flatten(),
+    );
+    problems.extend(
+        pipelined(plan.groups.iter().map(|change| of_group(admin, change)))
+            .await?
+            .into_iter()
+            .flatten(),
+    );
+    problems.extend(
+        pipelined(plan.quotas.iter().map(|change| of_quotas(admin, change)))
+            .await?
+            .into_iter()
+            .flatten(),
+    );
+    Ok(problems)
+}
+
+async fn of_grown(admin: &Admin, altered: &Alteration) -> Result<Option<Problem>, ClientError> {
+    let Some((_, count)) = altered.partitions else { return Ok(None) };
+    let what = refusal(admin.validate_partitions(&altered.topic, count).await)?;
+    Ok(what.map(|what| Problem::new(altered.line, format_args!("topic {}: partitions: {what}", altered.topic))))
+}
+
+async fn of_group(admin: &Admin, GroupChange { group, line, configs }: &GroupChange) -> Result<Option<Problem>, ClientError> {
+    let what = refusal(admin.alter_entity_configs(EntityType::Group, group, &changes(configs), true).await)?;
+    Ok(what.map(|what| {
+        let named = configs.iter().find(|difference| what.contains(&difference.config));
+        Problem::new(
+            named.map_or(*line, |difference| difference.line),
+            format_args!("group {group}: {what}"),
+        )
+    }))
+}
+
+async fn of_quotas(admin: &Admin, QuotaChange { entity, rates }: &QuotaChange) -> Result<Vec<Problem>, ClientError> {
+    let mut problems = Vec::new();
+    for (key, _, to) in rates {
+        let what = refusal(admin.validate_quotas(entity, &[(key.clone(), Some(to.value))]).await)?;
+        problems.extend(what.map(|what| Problem::new(to.line, format_args!("quotas of {entity}: {key}: {what}"))));
     }
     Ok(problems)
 }
@@ -157,6 +189,9 @@ async fn of_new(admin: &Admin, name: &str, topic: &WantedTopic) -> Result<Vec<Pr
 }
 
 async fn of_altered(admin: &Admin, altered: &Alteration) -> Result<Vec<Problem>, ClientError> {
+    if altered.configs.is_empty() {
+        return Ok(Vec::new());
+    }
     let (name, resource) = (&altered.topic, Resource::Topic(altered.topic.clone()));
     let changes = changes(&altered.configs);
     let Some(all) = refusal(admin.validate_configs(&resource, &changes).await)? else {

@@ -11,6 +11,7 @@ use dohle_protocol::ErrorCode;
 use serde_json::{Value, json};
 
 use super::write_entries;
+use crate::connect::pipelined;
 use crate::listing::row;
 
 fn noun(of_type: EntityType) -> &'static str {
@@ -36,9 +37,9 @@ pub(super) async fn describe(
     out: &mut impl Write,
 ) -> anyhow::Result<()> {
     let (noun, scope) = (noun(of_type), if all { "All" } else { "Dynamic" });
-    for name in names(admin, of_type, name).await? {
-        let entries = entries(admin, of_type, &name, all).await?;
-        if entries.is_empty() && !may_exist(admin, of_type, &name).await? {
+    let is_listed = name.is_none();
+    for (name, entries) in described(admin, of_type, name, all).await? {
+        if entries.is_empty() && !is_listed && !may_exist(admin, of_type, &name).await? {
             writeln!(out, "The {noun} '{name}' doesn't exist and doesn't have dynamic config.")?;
         } else {
             writeln!(out, "{scope} configs for {noun} {name} are:")?;
@@ -51,8 +52,7 @@ pub(super) async fn describe(
 /// For `--format`.
 pub(super) async fn rows(admin: &Admin, of_type: EntityType, name: Option<&str>, all: bool) -> anyhow::Result<Vec<[Value; 5]>> {
     let (noun, mut rows) = (noun(of_type), Vec::new());
-    for each in names(admin, of_type, name).await? {
-        let entries = entries(admin, of_type, &each, all).await?;
+    for (each, entries) in described(admin, of_type, name, all).await? {
         let is_known = !entries.is_empty() || name.is_none() || may_exist(admin, of_type, &each).await?;
         ensure!(is_known, "The {noun} {each:?} does not exist.");
         let entity = json!({noun: each});
@@ -60,6 +60,12 @@ pub(super) async fn rows(admin: &Admin, of_type: EntityType, name: Option<&str>,
         rows.extend(entries.map(|entry| row![entity, entry.name, entry.value, entry.source.name(), entry.is_sensitive]));
     }
     Ok(rows)
+}
+
+async fn described(admin: &Admin, of_type: EntityType, name: Option<&str>, all: bool) -> anyhow::Result<Vec<(String, Vec<ConfigEntry>)>> {
+    let names = names(admin, of_type, name).await?;
+    let entries = pipelined(names.iter().map(|name| entries(admin, of_type, name, all))).await?;
+    Ok(names.into_iter().zip(entries).collect())
 }
 
 /// The given name, or else all entities that exist or have a configuration.

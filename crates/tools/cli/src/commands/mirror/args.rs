@@ -9,7 +9,7 @@ use dohle_protocol::messages::alter_mirror::Setting;
 
 use crate::connect::ServerArgs;
 use crate::listing::Format;
-use crate::time_text::parse_time_ms;
+use crate::time_text::{parse_time_ms, time_help};
 
 /// Copy a Kafka or Dohle cluster with the same offsets, and switch over. --bootstrap-server is the destination. Every command can be
 /// interrupted and repeated.
@@ -174,8 +174,8 @@ pub(super) struct Timeout {
 pub(super) struct Create {
     /// A name for the mirror
     pub(super) name: String,
-    /// The cluster to copy, as the brokers reach it
-    #[arg(long, value_name = "HOST:PORT,...")]
+    /// The cluster to copy, as the brokers reach it. A profile also supplies the credentials
+    #[arg(long, value_name = "HOST:PORT,...|PROFILE")]
     pub(super) source: String,
     /// Client property file with TLS and SASL settings for the source
     #[arg(long, value_name = "FILE")]
@@ -198,8 +198,8 @@ pub(super) struct Create {
     /// Do not copy client quotas
     #[arg(long)]
     pub(super) no_quotas: bool,
-    /// Leave out older records, except in compacted topics
-    #[arg(long, value_name = "YYYY-MM-DDThh:mm:ss.sss", value_parser = parse_time_ms, conflicts_with = "failback")]
+    #[arg(long, value_name = "TIME", value_parser = parse_time_ms, allow_hyphen_values = true, conflicts_with = "failback")]
+    #[arg(help = time_help("Except in compacted topics, leave out the records before this time"))]
     pub(super) start_time: Option<i64>,
     /// Of the copies; by default the source's, but at most the number of brokers
     #[arg(long, value_name = "N", value_parser = value_parser!(i16).range(1..))]
@@ -226,8 +226,8 @@ pub(super) struct Create {
 pub(super) struct Resume {
     #[command(flatten)]
     pub(super) target: Target,
-    /// A new address of the same cluster
-    #[arg(long, value_name = "HOST:PORT,...")]
+    /// A new address of the same cluster, or a profile with its address and credentials
+    #[arg(long, value_name = "HOST:PORT,...|PROFILE")]
     pub(super) source: Option<String>,
     /// New TLS and SASL settings for the source
     #[arg(long, value_name = "FILE")]

@@ -8,7 +8,7 @@ use std::io::Write;
 use anyhow::Context;
 use dohle_registry_client::{Reference, RegistryClient, SchemaSource, path_segment};
 use dohle_schema::{Schema, Strictness};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use super::export::VERSION_FIELDS;
@@ -39,9 +39,8 @@ pub(super) async fn import(registry: &RegistryClient, text: &str) -> anyhow::Res
     let checked = async {
         check_target(registry, &subjects).await?;
         check_references(registry, &subjects).await?;
-        let all = stream::iter(subjects.iter().flat_map(|subject| &subject.versions));
-        let checks = all.map(|version| check_id(registry, version));
-        checks.buffered(REGISTRY_REQUESTS_IN_FLIGHT).try_collect::<()>().await
+        let all = Vec::from_iter(subjects.iter().flat_map(|subject| &subject.versions));
+        for_each(&all, async |version| check_id(registry, version).await).await.map(drop)
     };
     checked.await.context("Nothing was imported")?;
     let mut switched = Vec::new();
@@ -49,18 +48,16 @@ pub(super) async fn import(registry: &RegistryClient, text: &str) -> anyhow::Res
         outcome = write(registry, &subjects, &document["config"], &mut switched) => outcome,
         _ = stop_signal(Asked::Once) => Err(anyhow::anyhow!("interrupted")),
     };
-    let mut restored = Ok(());
-    for (subject, previous) in &switched {
+    let restored = for_each(&switched, async |(subject, previous)| {
         let mode = subject.mode.filter(|_| outcome.is_ok()).or(previous.as_deref());
-        if let Err(error) = leave_import_mode(registry, subject.name, mode).await {
+        leave_import_mode(registry, subject.name, mode).await.inspect_err(|_| {
             eprintln!(
                 "{} and the subjects after it may still be in the mode IMPORT; repeat the import",
                 subject.name
             );
-            restored = Err(error);
-            break;
-        }
-    }
+        })
+    });
+    let restored = restored.await;
     outcome.context("The import is incomplete, and can be repeated")?;
     restored?;
     let count: usize = subjects.iter().map(|subject| subject.versions.len()).sum();
@@ -71,6 +68,17 @@ pub(super) async fn import(registry: &RegistryClient, text: &str) -> anyhow::Res
         ""
     };
     Ok(writeln!(stdout(), "Imported {count} versions of {named} subjects{global}.")?)
+}
+
+/// Works on several items at a time. After an error no request is in flight, so none can overtake those that restore the modes.
+async fn for_each<T, U>(items: &[T], work: impl AsyncFn(&T) -> anyhow::Result<U>) -> anyhow::Result<Vec<U>> {
+    let mut results = Vec::with_capacity(items.len());
+    for some in items.chunks(REGISTRY_REQUESTS_IN_FLIGHT) {
+        for result in join_all(some.iter().map(|item| work(item))).await {
+            results.push(result?);
+        }
+    }
+    Ok(results)
 }
 
 fn parse(document: &Value) -> anyhow::Result<Vec<Subject<'_>>> {
@@ -181,15 +189,22 @@ async fn check_target(registry: &RegistryClient, subjects: &[Subject<'_>]) -> an
     let mode = registry.request("GET", "/mode?defaultToGlobal=true", None).await?;
     let mode = mode["mode"].as_str().unwrap_or_default();
     anyhow::ensure!(!mode.starts_with("READONLY"), "the registry is in the mode {mode}");
-    for subject in subjects.iter().filter(|subject| !subject.versions.is_empty()) {
-        let present = versions(registry, subject.name, true).await?;
-        for Version { subject, number, id, .. } in subject.versions.iter().filter(|version| present.contains_key(&version.number)) {
-            let other = &version_of(registry, subject, *number).await?["id"];
-            anyhow::ensure!(
-                other == id,
-                "version {number} of {subject} has id {other} in the registry, and {id} in the file"
-            );
-        }
+    for_each(subjects, async |subject| check_subject(registry, subject).await)
+        .await
+        .map(drop)
+}
+
+async fn check_subject(registry: &RegistryClient, subject: &Subject<'_>) -> anyhow::Result<()> {
+    if subject.versions.is_empty() {
+        return Ok(());
+    }
+    let present = versions(registry, subject.name, true).await?;
+    for Version { subject, number, id, .. } in subject.versions.iter().filter(|version| present.contains_key(&version.number)) {
+        let other = &version_of(registry, subject, *number).await?["id"];
+        anyhow::ensure!(
+            other == id,
+            "version {number} of {subject} has id {other} in the registry, and {id} in the file"
+        );
     }
     Ok(())
 }
@@ -201,65 +216,85 @@ async fn write<'a>(
     global_config: &Value,
     switched: &mut Vec<(&'a Subject<'a>, Option<String>)>,
 ) -> anyhow::Result<()> {
-    for subject in subjects {
-        let path = setting_path("mode", Some(subject.name));
-        let previous = unless_missing(registry.request("GET", &path, None).await)?;
-        switched.push((subject, previous.and_then(|mode| mode["mode"].as_str().map(str::to_owned))));
-        let response = registry
-            .request("PUT", &format!("{path}?force=true"), Some(&json!({"mode": "IMPORT"})))
-            .await;
-        response.with_context(|| format!("cannot set the mode of {}", subject.name))?;
-    }
-    let ordered = in_dependency_order(subjects);
-    for version in &ordered {
-        let mut body = version.source.to_json();
-        for field in VERSION_FIELDS.into_iter().filter(|field| !version.object[field].is_null()) {
-            body[field] = version.object[field].clone();
-        }
-        let path = format!("/subjects/{}/versions", path_segment(version.subject));
-        let what = || format!("cannot import version {} of {}", version.number, version.subject);
-        let response = registry.request("POST", &path, Some(&body)).await.with_context(what)?;
-        anyhow::ensure!(
-            response["id"] == version.id,
-            "{}: it got id {} instead of {}",
-            what(),
-            response["id"],
-            version.id
-        );
-    }
-    for version in ordered.iter().rev().filter(|version| version.is_deleted) {
-        let response = registry
-            .request("DELETE", &version_path(version.subject, version.number), None)
-            .await;
-        unless_missing(response).with_context(|| format!("cannot soft-delete version {} of {}", version.number, version.subject))?;
-    }
-    let configs = subjects.iter().map(|subject| (Some(subject.name), subject.config));
-    for (name, config) in configs.chain([(None, global_config)]) {
-        let Some(mut config) = config.as_object().cloned() else { continue };
-        if let Some(level) = config.remove("compatibilityLevel") {
-            config.insert("compatibility".to_owned(), level);
-        }
-        let path = setting_path("config", name);
-        let mut response = registry.request("PUT", &path, Some(&config.clone().into())).await;
-        // Dohle's registry ignores these two, and another one may refuse them. The import is worth more than they are.
-        let optional = ["validateRules", "aliasForDeks"].into_iter().filter(|key| {
-            let is_asked = config.remove(*key).is_some_and(|value| value != false && value != "");
-            is_asked && !response.as_ref().is_ok_and(|echo| echo.get(*key).is_some())
+    for some in subjects.chunks(REGISTRY_REQUESTS_IN_FLIGHT) {
+        let previous = for_each(some, async |subject| {
+            let mode = unless_missing(registry.request("GET", &setting_path("mode", Some(subject.name)), None).await)?;
+            Ok(mode.and_then(|mode| mode["mode"].as_str().map(str::to_owned)))
         });
-        let optional: Vec<&str> = optional.collect();
-        if !optional.is_empty() && response.as_ref().err().is_none_or(|error| error.code() == Some(422)) {
-            eprintln!(
-                "WARN {} of {} is left out: the registry does not support it",
-                optional.join(" and "),
-                name.unwrap_or("the registry")
-            );
-            if config.is_empty() {
-                continue;
-            }
-            response = registry.request("PUT", &path, Some(&config.into())).await;
-        }
-        response.with_context(|| format!("cannot set the configuration of {}", name.unwrap_or("the registry")))?;
+        switched.extend(some.iter().zip(previous.await?));
+        let set = for_each(some, async |subject| {
+            let path = format!("{}?force=true", setting_path("mode", Some(subject.name)));
+            let response = registry.request("PUT", &path, Some(&json!({"mode": "IMPORT"}))).await;
+            response.with_context(|| format!("cannot set the mode of {}", subject.name))
+        });
+        set.await?;
     }
+    let rounds = in_dependency_order(subjects);
+    for round in &rounds {
+        for_each(round, async |version| register(registry, version).await).await?;
+    }
+    for round in rounds.iter().rev() {
+        let deleted = Vec::from_iter(round.iter().filter(|version| version.is_deleted));
+        let deletions = for_each(&deleted, async |version| {
+            let path = version_path(version.subject, version.number);
+            let response = unless_missing(registry.request("DELETE", &path, None).await);
+            response.with_context(|| format!("cannot soft-delete version {} of {}", version.number, version.subject))
+        });
+        deletions.await?;
+    }
+    for_each(subjects, async |subject| {
+        configure(registry, Some(subject.name), subject.config).await
+    })
+    .await?;
+    configure(registry, None, global_config).await
+}
+
+async fn register(registry: &RegistryClient, version: &Version<'_>) -> anyhow::Result<()> {
+    let mut body = version.source.to_json();
+    for field in VERSION_FIELDS.into_iter().filter(|field| !version.object[field].is_null()) {
+        body[field] = version.object[field].clone();
+    }
+    let path = format!("/subjects/{}/versions", path_segment(version.subject));
+    let what = || format!("cannot import version {} of {}", version.number, version.subject);
+    let response = registry.request("POST", &path, Some(&body)).await.with_context(what)?;
+    anyhow::ensure!(
+        response["id"] == version.id,
+        "{}: it got id {} instead of {}",
+        what(),
+        response["id"],
+        version.id
+    );
+    Ok(())
+}
+
+/// Sets the configuration of a subject, or the global one.
+async fn configure(registry: &RegistryClient, name: Option<&str>, config: &Value) -> anyhow::Result<()> {
+    let Some(mut config) = config.as_object().cloned() else {
+        return Ok(());
+    };
+    if let Some(level) = config.remove("compatibilityLevel") {
+        config.insert("compatibility".to_owned(), level);
+    }
+    let path = setting_path("config", name);
+    let mut response = registry.request("PUT", &path, Some(&config.clone().into())).await;
+    // Dohle's registry ignores these two, and another one may refuse them. The import is worth more than they are.
+    let optional = ["validateRules", "aliasForDeks"].into_iter().filter(|key| {
+        let is_asked = config.remove(*key).is_some_and(|value| value != false && value != "");
+        is_asked && !response.as_ref().is_ok_and(|echo| echo.get(*key).is_some())
+    });
+    let optional: Vec<&str> = optional.collect();
+    if !optional.is_empty() && response.as_ref().err().is_none_or(|error| error.code() == Some(422)) {
+        eprintln!(
+            "WARN {} of {} is left out: the registry does not support it",
+            optional.join(" and "),
+            name.unwrap_or("the registry")
+        );
+        if config.is_empty() {
+            return Ok(());
+        }
+        response = registry.request("PUT", &path, Some(&config.into())).await;
+    }
+    response.with_context(|| format!("cannot set the configuration of {}", name.unwrap_or("the registry")))?;
     Ok(())
 }
 
@@ -272,41 +307,37 @@ async fn leave_import_mode(registry: &RegistryClient, subject: &str, mode: Optio
     Ok(())
 }
 
-/// Each version comes after those that it refers to, and after the previous one of its subject.
-fn in_dependency_order<'a>(subjects: &'a [Subject<'a>]) -> Vec<&'a Version<'a>> {
+/// Rounds of versions. Each is in a later round than those that it refers to, and than the previous one of its subject.
+fn in_dependency_order<'a>(subjects: &'a [Subject<'a>]) -> Vec<Vec<&'a Version<'a>>> {
     let all: Vec<&Version<'_>> = subjects.iter().flat_map(|subject| &subject.versions).collect();
-    let indexes = all
-        .iter()
-        .enumerate()
-        .map(|(index, version)| ((version.subject.to_owned(), version.number), index));
-    let indexes: HashMap<(String, i64), usize> = indexes.collect();
-    let (mut ordered, mut is_visited) = (Vec::with_capacity(all.len()), vec![false; all.len()]);
+    let mut indexes: HashMap<(String, i64), usize> = HashMap::new();
+    for (index, version) in all.iter().enumerate() {
+        // A reference to -1 means the latest version.
+        indexes.extend([version.number, -1].map(|number| ((version.subject.to_owned(), number), index)));
+    }
+    let dependencies = |index: usize| {
+        let version = all[index];
+        let index_of = |reference: &Reference| indexes.get(&(reference.subject_from(version.subject), reference.version.into()));
+        let previous = index.checked_sub(1).filter(|previous| all[*previous].subject == version.subject);
+        Vec::from_iter(version.source.references.iter().filter_map(index_of).copied().chain(previous))
+    };
+    let mut rounds: Vec<Vec<&Version<'_>>> = Vec::new();
+    // By index: how many rounds it takes to import the version; 0 until that is known.
+    let (mut depths, mut is_visited) = (vec![0; all.len()], vec![false; all.len()]);
     // An entry is the index of a version, and whether its dependencies are done.
     let mut stack: Vec<(usize, bool)> = (0..all.len()).rev().map(|index| (index, false)).collect();
     while let Some((index, is_ready)) = stack.pop() {
-        let version = all[index];
         if is_ready {
-            ordered.push(version);
+            let round = dependencies(index).into_iter().map(|other| depths[other]).max().unwrap_or(0);
+            depths[index] = round + 1;
+            rounds.resize(rounds.len().max(round + 1), Vec::new());
+            rounds[round].push(all[index]);
         } else if !std::mem::replace(&mut is_visited[index], true) {
-            let index_of = |reference: &Reference| {
-                indexes
-                    .get(&(reference.subject_from(version.subject), reference.version.into()))
-                    .copied()
-            };
-            let previous = index.checked_sub(1).filter(|previous| all[*previous].subject == version.subject);
             stack.push((index, true));
-            stack.extend(
-                version
-                    .source
-                    .references
-                    .iter()
-                    .filter_map(index_of)
-                    .chain(previous)
-                    .map(|index| (index, false)),
-            );
+            stack.extend(dependencies(index).into_iter().map(|other| (other, false)));
         }
     }
-    ordered
+    rounds
 }
 
 #[cfg(test)]
@@ -327,10 +358,9 @@ mod tests {
         ]});
         let subjects = parse(&document).unwrap();
         let name = |version: &Version<'_>| format!("{}{}", &version.subject[4..], version.number);
-        assert_eq!(
-            in_dependency_order(&subjects).into_iter().map(name).collect::<Vec<_>>(),
-            ["b1", "b2", "a1", "a2", "b3"]
-        );
+        let rounds = in_dependency_order(&subjects).into_iter();
+        let rounds = rounds.map(|round| Vec::from_iter(round.into_iter().map(name)).join(" "));
+        assert_eq!(Vec::from_iter(rounds), ["b1", "b2", "a1 b3", "a2"]);
         assert!(parse(&json!({"version": 1, "subjects": [{"subject": "", "versions": []}]})).is_err());
     }
 

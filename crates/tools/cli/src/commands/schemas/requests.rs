@@ -44,7 +44,11 @@ pub(super) async fn versions(registry: &RegistryClient, subject: &str, deleted: 
         anyhow::Ok(list(registry, &path, Value::as_i64).await?.unwrap_or_default())
     };
     let all = if deleted { numbers(true).await? } else { BTreeSet::new() };
-    let live = numbers(false).await?;
+    let live = if deleted && all.is_empty() {
+        BTreeSet::new()
+    } else {
+        numbers(false).await?
+    };
     Ok(all.union(&live).map(|version| (*version, !live.contains(version))).collect())
 }
 

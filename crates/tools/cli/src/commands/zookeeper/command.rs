@@ -1,5 +1,7 @@
 //! Parses and executes the shell commands.
 
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, STANDARD_PAD_INDIFFERENT};
 use bytes::Bytes;
 use dohle_keeper_client::messages::{Create, CreateForm, Read, Request, Response, Stat, Write};
 use dohle_keeper_client::{Session, SessionError};
@@ -16,13 +18,13 @@ const FORMS: [Form; 17] = [
     ("create", "sect:", 1, "create [-s] [-e] [-c] [-t ttl] path [data] [acl]"),
     ("delete", "v:", 1, "delete [-v version] path"),
     ("deleteall", "", 1, "deleteall path"),
-    ("get", "sw", 1, "get [-s] [-w] path"),
+    ("get", "swbx", 1, "get [-s] [-w] [-b] [-x] path"),
     ("getAcl", "s", 1, "getAcl [-s] path"),
     ("getAllChildrenNumber", "", 1, "getAllChildrenNumber path"),
     ("getEphemerals", "", 0, "getEphemerals [path]"),
     ("ls", "swR", 1, "ls [-s] [-w] [-R] path"),
     ("reconfig", "", 0, members::USAGE),
-    ("set", "sv:", 2, "set [-s] [-v version] path data"),
+    ("set", "sv:b", 2, "set [-s] [-v version] [-b] path data"),
     ("setAcl", "sv:R", 2, "setAcl [-s] [-v version] [-R] path acl"),
     ("stat", "w", 1, "stat [-w] path"),
     ("sync", "", 1, "sync path"),
@@ -37,13 +39,13 @@ pub(super) const HELP: &str = "Commands:
   create [-s] [-e] [-c] [-t ttl] path [data] [acl]
   delete [-v version] path
   deleteall path
-  get [-s] [-w] path
+  get [-s] [-w] [-b] [-x] path
   getAcl [-s] path
   getAllChildrenNumber path
   getEphemerals [path]
   ls [-s] [-w] [-R] path
   reconfig [-s] [-v version] [-file path | -members server.N=...,... | [-add N=host:port1:port2;port3,...] [-remove N,...]]
-  set [-s] [-v version] path data
+  set [-s] [-v version] [-b] path data
   setAcl [-s] [-v version] [-R] path acl
   stat [-w] path
   sync path
@@ -53,8 +55,12 @@ pub(super) const HELP: &str = "Commands:
 
 -s with create: sequential node; elsewhere: also print the node's stat
 -e ephemeral, -c container, -t time to live in ms, -v only if this is the version
--w set a watch, -R recursive
+-w set a watch, -R recursive, -b data in Base64, -x data as a hex dump
 -c with config: only the version and the addresses for clients";
+
+pub(super) fn is_command(word: &str) -> bool {
+    FORMS.iter().any(|form| form.0 == word)
+}
 
 /// Why a command has no answer.
 #[derive(Debug, thiserror::Error)]
@@ -181,7 +187,12 @@ impl Shell {
         let (path, watch) = (path.to_owned(), line.has('w'));
         match self.read(Read::GetData { path, watch }, watch).await? {
             Response::Data { data, stat } => {
-                let mut output = data.unwrap_or(Bytes::from_static(b"null")).to_vec();
+                let mut output = match data {
+                    None => b"null".to_vec(),
+                    Some(data) if line.has('x') => print::hex_dump(&data).into_bytes(),
+                    Some(data) if line.has('b') => STANDARD.encode(data).into_bytes(),
+                    Some(data) => data.to_vec(),
+                };
                 if line.has('c') {
                     output = members::for_clients(&String::from_utf8_lossy(&output)).into_bytes();
                 }
@@ -243,9 +254,15 @@ impl Shell {
     }
 
     async fn set(&self, line: &Line) -> Output {
+        let data = match &line.arguments[1] {
+            text if line.has('b') => STANDARD_PAD_INDIFFERENT
+                .decode(text)
+                .map_err(|error| format!("-b: the data is not Base64: {error}"))?,
+            text => text.clone().into_bytes(),
+        };
         let set = Write::SetData {
             path: line.arguments[0].clone(),
-            data: Some(Bytes::from(line.arguments[1].clone())),
+            data: Some(Bytes::from(data)),
             version: version(line)?,
         };
         self.changed(self.session.call(Request::Write(set)).await?, line.has('s'))

@@ -29,6 +29,28 @@ pub(super) fn stat(stat: &Stat) -> String {
     )
 }
 
+/// Sixteen bytes a row, in a frame. Empty data has no frame.
+pub(super) fn hex_dump(data: &[u8]) -> String {
+    if data.is_empty() {
+        return String::new();
+    }
+    let (indent, bar) = (" ".repeat(9), "-".repeat(49));
+    let rule = format!("+--------+{bar}+{}+", "-".repeat(16));
+    let digits = Vec::from_iter((0..16).map(|digit| format!("{digit:2x}"))).join(" ");
+    let mut lines = vec![format!("{indent}+{bar}+"), format!("{indent}| {digits} |"), rule.clone()];
+    for (index, row) in data.chunks(16).enumerate() {
+        let hex = Vec::from_iter(row.iter().map(|byte| format!("{byte:02x}"))).join(" ");
+        let shown = |byte: &u8| if (b' '..=b'~').contains(byte) { char::from(*byte) } else { '.' };
+        lines.push(format!(
+            "|{:08x}| {hex:47} |{:16}|",
+            index * 16,
+            String::from_iter(row.iter().map(shown))
+        ));
+    }
+    lines.push(rule);
+    lines.join("\n")
+}
+
 pub(super) fn acl(acl: &[Acl]) -> String {
     let entry = |entry: &Acl| {
         let letters: String = PERMISSIONS
