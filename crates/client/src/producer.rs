@@ -171,7 +171,9 @@ impl Producer {
         let partition = match self.choose_partition(&record, size) {
             Some(chosen) => chosen?,
             None => {
-                self.cluster.wait_for_topic(&record.topic, true, self.config.block_max).await?;
+                self.cluster
+                    .wait_for_topic(&record.topic, self.config.create_topics, self.config.block_max)
+                    .await?;
                 self.choose_partition(&record, size).ok_or(ProduceError::Closed)??
             }
         };

@@ -589,12 +589,13 @@ impl Sender {
             .accumulator
             .with(|state| state.queues.keys().map(|tp| tp.topic.clone()).collect());
         let (cluster, accumulator, refreshing) = (self.cluster.clone(), self.accumulator.clone(), self.refreshing.clone());
+        let create_missing = self.config.create_topics;
         tokio::spawn(async move {
             let names: Vec<Arc<str>> = topics.into_iter().collect();
             if let Err(error) = cluster
                 .refresh(Topics::Named {
                     names: &names,
-                    create_missing: true,
+                    create_missing,
                 })
                 .await
             {

@@ -41,6 +41,8 @@ pub struct ProducerConfig {
     pub delivery_timeout: Duration,
     /// How long `send` may wait for metadata and buffer space, and a transactional call for its coordinator.
     pub block_max: Duration,
+    /// Whether a topic that does not exist may be created, if the cluster allows that.
+    pub create_topics: bool,
     /// Enables transactions.
     pub transactional_id: Option<String>,
     /// A transaction that is open for longer is aborted by the cluster.
@@ -78,6 +80,7 @@ impl ProducerConfig {
             retries_max,
             delivery_timeout: read_delivery_timeout(&mut reader, linger + client.request_timeout)?,
             block_max: reader.millis("max.block.ms", 60_000)?,
+            create_topics: reader.optional_bool("allow.auto.create.topics")?.unwrap_or(true),
             transactional_id,
             transaction_timeout: Duration::from_millis(reader.number("transaction.timeout.ms", 60_000, 1..=i32::MAX as u64)?),
             client,
