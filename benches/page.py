@@ -152,6 +152,11 @@ class Page:
             "not count. Both write the same columns to a directory with zstd, commit every ten seconds, and merge no files. Connect is "
             "warmed up, and has its default heap of 256 MiB to 2 GiB.",
         )
+        self.records = Table(
+            "`dohle produce` and `dohle consume`",
+            "Each tool has its defaults, writes a file of two million lines of 100 bytes to one node, and reads them to a file. The time "
+            "includes its start.",
+        )
         self.alone = Table("Other measurements", "These are not compared with another product.")
         self.floor = Table("Write designs of the floor", "Each way of writing that the floor has, beside Dohle with `flush.policy=commit`.")
 

@@ -105,6 +105,8 @@ OPTIONAL = {
     "test_tables.py::test_json_into_a_table": 300,
     "test_balancer.py::test_filling_a_new_broker": 90,
     "test_security.py::test_p20_tls": 130,
+    "test_records.py::test_beside_kcat[1]": 40,
+    "test_records.py::test_beside_kcat[2000]": 120,
 }
 
 # By table, patterns for the rows that only explain other rows. They stay in benchmarks.json, and the page shows all the rest.
@@ -157,4 +159,5 @@ SECTIONS = {
     "tables": Section(("iceberg",), ("test_tables.py",)),
     "agent": Section(("agent",), ("test_agent.py",), needs_programs=False),
     "hbase": Section(("hbase",), ("test_hbase.py",), needs_programs=False),
+    "records": Section(("records",), ("test_records.py",), needs_programs=False),
 }

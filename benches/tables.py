@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 COLUMNS = {"dohle": "Dohle", "kafka": "Kafka", "zookeeper": "ZooKeeper", "flume": "Flume", "flume file": "Flume, file channel"}
-COLUMNS |= {"rsyslog": "rsyslog", "kfake": "kfake", "connect": "Iceberg sink", "floor": "Floor", "base": "Baseline"}
+COLUMNS |= {"rsyslog": "rsyslog", "kcat": "kcat", "kfake": "kfake", "connect": "Iceberg sink", "floor": "Floor", "base": "Baseline"}
 # Numbers the tests and their goals. It means nothing to a reader of the page.
 GOAL_NUMBER = re.compile(r"^P\d+b? | \(P\d+\)")
 

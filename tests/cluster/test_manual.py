@@ -541,6 +541,37 @@ def schema_tools(page: Page, site: Site) -> None:
     one.run("curl -fsS http://two.example:8081/contexts/.old/schemas/ids/1", expect="User")
 
 
+@scenario("docs/operating/records.md")
+def records(page: Page, site: Site) -> None:
+    one = site["one"]
+    others = [site[host].start("dohle start") for host in ("two", "four")]
+    start_node(site, "schema.registry.listeners=http://localhost:8081")
+    for other in others:
+        other.wait_for()
+    one.run(page["profile create"])
+    one.write("orders.csv", page["orders.csv"])
+    one.run(page["--key id"])
+    one.run(page["--latest"])
+    one.run("dohle topics --create --topic orders --partitions 3 --profile test")
+    one.run(page["--keep"])
+    assert len(one.run("dohle consume orders --profile test").splitlines()) == 6
+
+    one.write("payment.avsc", json.dumps({"type": "record", "name": "Payment", "fields": [{"name": "currency", "type": "string"}]}))
+    for topic in ("payments", "payments.dead"):
+        one.run(f"dohle topics --create --topic {topic}\ndohle schemas register --subject {topic}-value --file payment.avsc")
+    one.run("""echo '{"currency":"?"}' | dohle produce payments.dead""")
+    one.run(page["jq -c"])
+    assert json.loads(one.run("dohle consume payments --format jsonl")).keys() == json.loads(page["value_bytes"]).keys()
+    assert one.run("dohle consume payments") == '{"currency":"EUR"}\n'
+
+    one.run(page['"value":null'])
+    assert [json.loads(line)["id"] for line in one.run("dohle consume orders --latest").splitlines()] == ["8"]
+    one.run(page["--sort-by-size"], expect="(?s)orders.*payments")
+    one.run("echo saved | dohle console-producer --bootstrap-server four.example:9092 --topic events")
+    one.run(page["mirror create"])
+    assert one.run("dohle consume events") == "saved\n"
+
+
 @scenario("docs/operating/apply.md")
 def apply(page: Page, site: Site) -> None:
     start_node(site, Page("docs/operating/authorization.md")["authorizer.properties"], "super.users=User:ANONYMOUS")

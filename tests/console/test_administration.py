@@ -137,6 +137,21 @@ def test_a_tombstone_with_headers_goes_to_the_chosen_partition(console: Console,
     assert message.headers() == [("trace", "1,2~3=é".encode()), ("bare", None), ("empty", b"")]
 
 
+@both_ways
+def test_a_tombstone_without_a_partition_goes_wherever_its_key_is(console: Console, node: Node, topic: str, how: str) -> None:
+    create(node.address, topic, partitions=4)
+    produce(node.address, topic, [{"key": "a'b", "value": "old", "partition": partition} for partition in range(4)])
+    console.go("topic", name=topic)
+    console.press("Produce")
+    console.dialog.get_by_role("checkbox").check()
+    console.fill(key="a'b")
+    if how == "button":
+        console.submit()
+    else:
+        run_in_shell(console.dialog.locator("code").text_content())
+    assert dohle("consume", topic, "--bootstrap-server", node.address, "--from", "1").stdout == "null\n" * 4
+
+
 def test_traffic_is_plotted_for_the_cluster_and_for_a_topic(console: Console, node: Node, topic: str) -> None:
     create(node.address, topic)
     reader = consumer(node.address, topic)

@@ -7,6 +7,7 @@ use std::process::Command;
 
 /// Program that must be on the PATH or at an absolute path, and the Debian package that brings it.
 const PROGRAMS: &[(&str, &str)] = &[
+    ("jq", "jq"),
     ("kcat", "kcat"),
     ("krb5kdc", "krb5-kdc"),
     ("kadmin.local", "krb5-admin-server"),

@@ -479,6 +479,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-protocol",
             "dohle-registry-client",
             "dohle-schema",
+            "dohle-service",
             "dohle-text",
         ],
     ),

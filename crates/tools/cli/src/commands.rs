@@ -31,6 +31,7 @@ pub(crate) mod log_dirs;
 pub(crate) mod man_pages;
 pub(crate) mod metadata_quorum;
 pub(crate) mod mirror;
+pub(crate) mod produce;
 pub(crate) mod producer_perf_test;
 pub(crate) mod profile;
 pub(crate) mod prove;

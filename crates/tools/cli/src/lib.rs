@@ -21,6 +21,7 @@ mod help;
 mod input_file;
 mod json_events;
 mod limits;
+mod line_source;
 mod listing;
 mod manual;
 mod metrics_table;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// A line of the console producer; far above what any topic accepts.
+/// A line of input to a producing tool; far above what any topic accepts.
 pub(crate) const LINE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Blocks of lines read ahead of the producer.
@@ -10,6 +10,9 @@ pub(crate) const LINE_BLOCKS_AHEAD: usize = 16;
 
 /// Deliveries whose outcome has not been looked at.
 pub(crate) const DELIVERIES_PENDING_MAX: usize = 100_000;
+
+/// Failed lines that `produce` lists.
+pub(crate) const FAILED_LINES_SHOWN_MAX: usize = 10;
 
 /// For tools that wait until they are told to stop: longer than any of them lives.
 pub(crate) const WITHOUT_END: Duration = Duration::from_secs(u32::MAX as u64);

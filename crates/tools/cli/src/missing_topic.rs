@@ -1,11 +1,13 @@
-//! Warns that a topic does not exist and suggests a similar name, while the tool keeps waiting for it as Kafka's tools do.
+//! Says that a topic does not exist, and suggests a similar name. Kafka's tools keep waiting for it, and ours fail.
 
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::bail;
 use dohle_client::cluster::Topics;
-use dohle_client::{Admin, Cluster};
+use dohle_client::cluster_metadata::Topic;
+use dohle_client::{Admin, ClientError, Cluster};
 use dohle_protocol::ErrorCode;
 use dohle_text::nearest::nearest;
 
@@ -26,21 +28,37 @@ pub(crate) async fn naming_missing<T>(cluster: &Arc<Cluster>, topic: Option<&str
 
 async fn name_if_missing(cluster: &Arc<Cluster>, topic: &str) {
     tokio::time::sleep(CREATED_WITHIN).await;
-    let names = [Arc::from(topic)];
-    let asked = Topics::Named {
+    // If nobody answers, that is said elsewhere.
+    if let Ok(None) = look_up(cluster, topic).await {
+        tracing::warn!("{} Waiting for it", missing(cluster, topic).await);
+    }
+}
+
+/// Fails at once if the topic does not exist, and never creates it.
+pub(crate) async fn existing_topic(cluster: &Arc<Cluster>, name: &str) -> anyhow::Result<Topic> {
+    match look_up(cluster, name).await? {
+        Some(topic) if topic.partitions.is_empty() => bail!("Topic {name}: {}", ClientError::refused(topic.error.code(), None)),
+        Some(topic) => Ok(topic),
+        None => bail!(missing(cluster, name).await),
+    }
+}
+
+async fn look_up(cluster: &Arc<Cluster>, name: &str) -> Result<Option<Topic>, ClientError> {
+    let names = [Arc::from(name)];
+    let named = Topics::Named {
         names: &names,
         create_missing: false,
     };
-    // If nobody answers, that is said elsewhere.
-    let Ok(known) = cluster.refresh_patiently(asked).await else {
-        return;
-    };
-    let is_missing = |known: &dohle_client::cluster_metadata::Topic| known.error == ErrorCode::UnknownTopicOrPartition;
-    if !known.topics.get(topic).is_none_or(is_missing) {
-        return;
-    }
+    let metadata = cluster.refresh_patiently(named).await?;
+    Ok(metadata
+        .topics
+        .get(name)
+        .filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition)
+        .cloned())
+}
+
+async fn missing(cluster: &Arc<Cluster>, name: &str) -> String {
     let topics = Admin::new(cluster.clone()).list_topics().await.unwrap_or_default();
-    let hint = nearest(topic, topics.iter().map(|topic| &*topic.name));
-    let hint = hint.map(|name| format!(" Did you mean {name}?")).unwrap_or_default();
-    tracing::warn!("Topic {topic} does not exist.{hint} Waiting for it");
+    let hint = nearest(name, topics.iter().map(|topic| &*topic.name)).map(|name| format!(" Did you mean {name}?"));
+    format!("Topic {name} does not exist.{}", hint.unwrap_or_default())
 }

@@ -8,6 +8,7 @@ use clap::Args;
 use dohle_client::Properties;
 use dohle_registry_client::{RegistryClient, RegistrySettings};
 use dohle_schema::{JsonStyle, SchemaType};
+use tokio::net::TcpStream;
 
 use crate::arguments::{UsageError, usage};
 use crate::profiles::{self, Target};
@@ -41,6 +42,18 @@ impl RegistryArgs {
             own.set(URL_KEY, url.as_str());
         }
         own
+    }
+
+    /// Like [`RegistryArgs::client`], but also `None` if nothing names a registry and none runs at the default address.
+    pub(crate) async fn running(&self, kafka: &mut Properties) -> anyhow::Result<Option<RegistryClient>> {
+        let is_named = self.schema_registry.is_some() || kafka.get(URL_KEY).is_some();
+        let Some(client) = self.client(kafka)? else { return Ok(None) };
+        let is_registry = async || match client.request("GET", "/schemas/types", None).await {
+            Ok(_) => true,
+            Err(error) => error.is_transient() || error.code().is_some(),
+        };
+        let is_running = is_named || TcpStream::connect(DEFAULT_URL.trim_start_matches("http://")).await.is_ok() && is_registry().await;
+        Ok(is_running.then_some(client))
     }
 }
 

@@ -55,6 +55,11 @@ pub(crate) const TOOLS: &[Tool] = &[
         run: commands::export::run,
     },
     Tool {
+        name: "produce",
+        about: "write lines, exported records or CSV rows to a topic",
+        run: commands::produce::run,
+    },
+    Tool {
         name: "console-producer",
         about: "send lines of standard input to a topic",
         run: commands::console_producer::run,

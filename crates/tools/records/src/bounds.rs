@@ -136,7 +136,7 @@ impl Located {
     }
 
     /// An offset for each partition that stays. The others are missing from now on.
-    async fn offsets(&mut self, origin: &Origin, time_ms: i64, isolation: IsolationLevel) -> BTreeMap<i32, i64> {
+    pub(crate) async fn offsets(&mut self, origin: &Origin, time_ms: i64, isolation: IsolationLevel) -> BTreeMap<i32, i64> {
         let mut offsets = BTreeMap::new();
         if self.stretches.is_empty() {
             return offsets;

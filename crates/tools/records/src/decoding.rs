@@ -13,6 +13,7 @@ use dohle_registry_client::{self as registry, DecodeError, RegistryClient};
 use dohle_schema::framing::{self, SchemaId};
 use dohle_schema::{JsonStyle, Schema, SchemaType, message_pack};
 use serde::Deserialize;
+use sha2::{Digest, Sha256};
 
 use crate::field_filter::DeclaredNames;
 use crate::limits::DECODER_IDS_MAX;
@@ -68,10 +69,26 @@ impl Part {
     }
 }
 
+/// Identifies a schema in any registry, which its id does not: the first 16 hexadecimal digits of the SHA-256 of its text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Fingerprint([u8; 16]);
+
+impl Fingerprint {
+    pub(crate) fn of(schema: &Schema) -> Fingerprint {
+        let mut digits = [0; 16];
+        data_encoding::HEXLOWER.encode_mut(&Sha256::digest(schema.text())[..8], &mut digits);
+        Fingerprint(digits)
+    }
+
+    pub(crate) fn as_str(&self) -> &str {
+        str::from_utf8(&self.0).expect("digits are ASCII")
+    }
+}
+
 /// What JSON was decoded from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    Schema(SchemaType, SchemaId),
+    Schema(SchemaType, SchemaId, Fingerprint),
     MessagePack,
     Integer,
     Coordinator,
@@ -80,7 +97,7 @@ pub enum Source {
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Source::Schema(kind, id) => write!(f, "{}, schema {id}", type_name(*kind)),
+            Source::Schema(kind, id, _) => write!(f, "{}, schema {id}", type_name(*kind)),
             Source::MessagePack => f.write_str("MessagePack"),
             Source::Integer => f.write_str("Integer"),
             Source::Coordinator => f.write_str("Coordinator record"),
@@ -149,6 +166,7 @@ pub struct Decoder {
 
 struct Loaded {
     schema: Arc<Schema>,
+    fingerprint: Fingerprint,
     declared_names: Arc<DeclaredNames>,
 }
 
@@ -207,7 +225,7 @@ impl Decoder {
     fn by_schema(&self, loaded: &Loaded, id: SchemaId, payload: &[u8]) -> Decoded {
         match self.within_budget(payload.len(), || loaded.schema.decode(payload, JsonStyle::Plain)) {
             Ok(Ok(text)) => Decoded::Json {
-                source: Source::Schema(loaded.schema.kind(), id),
+                source: Source::Schema(loaded.schema.kind(), id, loaded.fingerprint),
                 text,
                 declared_names: Some(Arc::clone(&loaded.declared_names)),
             },
@@ -237,6 +255,7 @@ impl Decoder {
         let outcome = match tokio::time::timeout(timeout, registry.schema(topic, part.in_registry(), id)).await {
             Ok(Ok(schema)) => Ok(Loaded {
                 declared_names: Arc::new(DeclaredNames::of(&schema)),
+                fingerprint: Fingerprint::of(&schema),
                 schema,
             }),
             Ok(Err(DecodeError::Record(reason))) => Err(Decoded::Invalid(format!("This cannot be decoded: {reason}"))),
@@ -259,7 +278,7 @@ pub fn type_name(kind: SchemaType) -> &'static str {
     }
 }
 
-fn integer(bytes: &[u8]) -> Result<String, String> {
+pub(crate) fn integer(bytes: &[u8]) -> Result<String, String> {
     if ![1, 2, 4, 8].contains(&bytes.len()) {
         return Err(format!("An integer has 1, 2, 4 or 8 bytes, not {}.", bytes.len()));
     }

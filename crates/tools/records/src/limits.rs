@@ -25,3 +25,9 @@ pub const DELETED_AFTER: Duration = Duration::from_secs(3);
 
 /// So often a reader that follows a topic looks for added partitions.
 pub const PARTITION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// One row of a CSV file; far above what any topic accepts.
+pub const CSV_ROW_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// The tombstones that wait for one search of their topic.
+pub const TOMBSTONE_BYTES_MAX: usize = 128 * 1024 * 1024;

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! {"partition":0,"offset":5,"timestamp":1700000000000,"key_encoding":"text","key":"a","value_encoding":"json","value":{"id":1},
-//!  "value_bytes":"AAAAAAEC","headers":[{"name":"h","encoding":"text","value":"x"}]}
+//!  "value_bytes":"AAAAAAEC","value_schema":"5d1c7e0b6a92f348","headers":[{"name":"h","encoding":"text","value":"x"}]}
 //! ```
 
 use std::borrow::Cow;
@@ -131,13 +131,13 @@ fn json_line(record: &ConsumerRecord, decoded: &[Decoded; 2], out: &mut Vec<u8>)
         };
         append(out, [r#",""#, name, r#"_bytes":"#]);
         Encoded::Base64(bytes).write(out);
-        let format = match source {
-            Source::Schema(..) => continue,
-            Source::MessagePack => "message_pack",
-            Source::Integer => "integer",
-            Source::Coordinator => "coordinator",
+        let (field, text) = match source {
+            Source::Schema(.., fingerprint) => ("_schema", fingerprint.as_str()),
+            Source::MessagePack => ("_format", "message_pack"),
+            Source::Integer => ("_format", "integer"),
+            Source::Coordinator => ("_format", "coordinator"),
         };
-        append(out, [r#",""#, name, r#"_format":""#, format, r#"""#]);
+        append(out, [r#",""#, name, field, r#"":""#, text, r#"""#]);
     }
     append(out, [r#","headers":"#]);
     headers(record, out);
@@ -205,12 +205,13 @@ pub(crate) mod tests {
     use bytes::Bytes;
     use dohle_protocol::batch::TimestampType;
     use dohle_protocol::record::Header;
-    use dohle_schema::SchemaType;
     use dohle_schema::framing::SchemaId;
+    use dohle_schema::{Schema, SchemaType, Strictness};
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 
     use super::*;
+    use crate::decoding::Fingerprint;
 
     pub(crate) fn record(key: Option<&[u8]>, value: Option<&[u8]>) -> ConsumerRecord {
         ConsumerRecord {
@@ -245,11 +246,13 @@ pub(crate) mod tests {
             text: text.to_owned(),
             declared_names: None,
         };
-        let by_schema = Source::Schema(SchemaType::Avro, SchemaId::Id(1));
+        let schema = Schema::parse(SchemaType::Avro, r#""int""#, &[], Strictness::New).unwrap();
+        let by_schema = Source::Schema(SchemaType::Avro, SchemaId::Id(1), Fingerprint::of(&schema));
         let decoded = [json(Source::Integer, "7"), json(by_schema, r#"{"id":1}"#)];
         let expected = concat!(
             r#"{"partition":0,"offset":5,"timestamp":17,"key_encoding":"json","key":7,"key_bytes":"Bw==","key_format":"integer","#,
-            r#""value_encoding":"json","value":{"id":1},"value_bytes":"AAAAAAEC","headers":[{"name":"h","encoding":"text","value":"x"},"#,
+            r#""value_encoding":"json","value":{"id":1},"value_bytes":"AAAAAAEC","value_schema":"3f2b87a9fe7cc9b1","#,
+            r#""headers":[{"name":"h","encoding":"text","value":"x"},"#,
             r#"{"name":"/w==","name_encoding":"base64","encoding":"null","value":null},{"name":"h","encoding":"base64","value":"AA=="}]}"#,
             "\n"
         );

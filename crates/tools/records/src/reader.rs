@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dohle_client::ConsumerRecord;
-use dohle_client::consumer::ConsumeError;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::sync::mpsc::Sender;
@@ -181,7 +180,9 @@ impl Reader {
         let _refreshing = is_following.then(|| keep_refreshing(self.origin.clone()));
         let missing_before = self.outcome.missing.len();
         while !scan.left().is_empty() && (!is_following || self.can_follow()) {
-            let records = self.poll(&mut scan, is_following).await;
+            let records = scan
+                .next_or_lose((!is_following).then_some(self.origin.config.client.api_timeout))
+                .await;
             self.chunk.progress = total.map(|total| (scan.passed(), total));
             let mut rest = &records[..];
             while let Some(record) = rest.first() {
@@ -231,26 +232,6 @@ impl Reader {
         }
         self.chunk.warnings.extend(sentences(&std::mem::take(&mut self.outcome.missing)));
         true
-    }
-
-    /// Gives up what cannot be read.
-    async fn poll(&self, scan: &mut Scan, is_following: bool) -> Vec<ConsumerRecord> {
-        let timeout = self.origin.config.client.api_timeout;
-        match scan.next().await {
-            Ok(_) if !is_following && scan.idle() > timeout => scan.lose_all(&Cause::Silent(timeout.as_secs())),
-            Ok(records) => return records,
-            Err(error) => {
-                let cause = Cause::Failed(error.to_string());
-                match error {
-                    ConsumeError::BadBatch { partition, .. } | ConsumeError::BadRecord { partition, .. } => {
-                        scan.lose(partition.partition, cause);
-                        scan.sweep();
-                    }
-                    _ => scan.lose_all(&cause),
-                }
-            }
-        }
-        Vec::new()
     }
 
     fn note(&mut self, missing: impl IntoIterator<Item = Missing>) {

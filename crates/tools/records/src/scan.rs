@@ -64,6 +64,7 @@ pub struct Scan {
     left: Stretches,
     missing: Vec<Missing>,
     passed: u64,
+    /// How long polls have waited since anything was read. Time that the caller took does not count.
     idle: Duration,
     /// The consumer has other partitions than those that are left.
     needs_assignment: bool,
@@ -165,6 +166,25 @@ impl Scan {
         Ok(records)
     }
 
+    /// Like [`Scan::next`], but gives up what cannot be read, and all if nothing has come for `silence_max`.
+    pub(crate) async fn next_or_lose(&mut self, silence_max: Option<Duration>) -> Vec<ConsumerRecord> {
+        match (self.next().await, silence_max) {
+            (Ok(_), Some(max)) if self.idle > max => self.lose_all(&Cause::Silent(max.as_secs())),
+            (Ok(records), _) => return records,
+            (Err(error), _) => {
+                let cause = Cause::Failed(error.to_string());
+                match error {
+                    ConsumeError::BadBatch { partition, .. } | ConsumeError::BadRecord { partition, .. } => {
+                        self.lose(partition.partition, cause);
+                        self.sweep();
+                    }
+                    _ => self.lose_all(&cause),
+                }
+            }
+        }
+        Vec::new()
+    }
+
     /// What is neither read nor given up.
     pub fn left(&self) -> &Stretches {
         &self.left
@@ -188,11 +208,6 @@ impl Scan {
     /// The offsets that have been read.
     pub(crate) fn passed(&self) -> u64 {
         self.passed
-    }
-
-    /// How long polls have waited since anything was read. Time that the caller took does not count.
-    pub(crate) fn idle(&self) -> Duration {
-        self.idle
     }
 
     /// Gives up the rest of a partition as missing.

@@ -5,6 +5,7 @@ import { change } from "./change.js";
 import { command, piped } from "./command.js";
 import { field, h, input } from "./dom.js";
 import { encoder } from "./encoding.js";
+import { counted } from "./format.js";
 
 /** @typedef {{key: string | null, value: string | null, partition: string, headers: [string, string | null][]}} Message */
 
@@ -28,8 +29,21 @@ const schemaProperties = (part, chosen) => {
   return [`${part}.subject=${chosen.subject}`, `${part}.schema.version=${chosen.version}`, ...message];
 };
 
+/** Such a tombstone goes to every partition that has its key. @param {Message} message */
+const isUnplacedTombstone = ({ key, value, partition }) => key !== null && value === null && !partition;
+
+/** @type {(topic: string, message: Message, ofKey: Chosen) => string} */
+const tombstoneCommand = (topic, { key, headers }, ofKey) => {
+  const written = ofKey ? `"key":${key?.replace(/\n\s*/g, " ")}` : `"key":${JSON.stringify(key)},"key_encoding":"text"`;
+  const listed = headers.length ? `,"headers":${JSON.stringify(headers.map(([name, value]) => ({ name, value })))}` : "";
+  const flags = [["--format", "jsonl"], ofKey && ["--schema-registry", cluster.registry]];
+  return piped(`{${written},"value":null${listed}}`, `${command("produce", ...flags)} ${topic.startsWith("-") ? "-- " : ""}${topic}`);
+};
+
 /** @type {(topic: string, message: Message, ofKey: Chosen, ofValue: Chosen) => string} */
-const produceCommand = (topic, { key, value: typed, partition, headers }, ofKey, ofValue) => {
+const produceCommand = (topic, message, ofKey, ofValue) => {
+  if (isUnplacedTombstone(message)) return tombstoneCommand(topic, message, ofKey);
+  const { key, value: typed, partition, headers } = message;
   const value = ofValue && typed ? typed.replace(/\n\s*/g, " ") : typed;
   if (value?.includes("\n")) return "# The tool takes one message per line, so it cannot send this value.";
   const texts = [key, value, ...headers.flat()];
@@ -92,8 +106,17 @@ export const produce = (topic, partitions) => {
       };
       const { successes, failures } = await call(v3("topics", topic, "records:batch"), { body: { entries: [entry] } });
       if (failures.length) throw new Error(failures[0].message);
-      dispatchEvent(new Event("produced"));
-      return `The message has offset ${successes[0].offset} in partition ${successes[0].partition_id}.`;
+      const [{ offset, partition_id: index }] = successes;
+      const result = `The message has offset ${offset} in partition ${index}.`;
+      try {
+        const needsSearch = isUnplacedTombstone(message) && partitions > 1;
+        const copies = needsSearch ? await call("api/records/spread", { body: { topic, partition: index, offset } }) : 0;
+        return copies ? `${result} The key also lay in ${counted(copies, "other partition")}, and has a tombstone there too.` : result;
+      } catch (error) {
+        throw new Error(`${result} But the key may remain in other partitions: ${/** @type {Error} */ (error).message}`);
+      } finally {
+        dispatchEvent(new Event("produced"));
+      }
     },
   });
 };

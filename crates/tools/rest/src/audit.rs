@@ -20,13 +20,14 @@ use crate::limits::AUDITED_BODY_BYTES_MAX;
 use crate::proxy::Proxy;
 
 /// The routes that change nothing, or only write records, although their method is not GET. Any other such route is recorded.
-const NOT_ADMINISTRATIVE: [&str; 8] = [
+const NOT_ADMINISTRATIVE: [&str; 9] = [
     "/v3/clusters/{cluster}/topics/{topic}/records",
     "/v3/clusters/{cluster}/topics/{topic}/records:batch",
     "/api/download",
     "/api/messages",
     "/api/records/copy",
     "/api/records/encode",
+    "/api/records/spread",
     "/api/schema/check",
     "/api/topic/preview",
 ];

@@ -75,6 +75,7 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/topic/schemas", get(boxed(topic_schemas::encodings)))
         .route("/api/records/encode", post(boxed(topic_schemas::encode)))
         .route("/api/records/copy", post(boxed(records::copy)))
+        .route("/api/records/spread", post(boxed(records::spread)))
         .route("/api/records/delete", post(boxed(records::delete)))
         .route("/api/messages", post(boxed(messages::find)))
         .route("/api/groups", get(boxed(group_list::get)))

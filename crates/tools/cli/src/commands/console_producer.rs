@@ -4,27 +4,27 @@ use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use anyhow::Context;
 use clap::Parser;
 use dohle_client::producer::partitioner::Partitioner;
 use dohle_client::{Producer, ProducerConfig, Properties};
+use dohle_records::tombstones::is_unplaced_tombstone;
 
 use crate::arguments::{run_tool, usage};
 use crate::connect::{block_on, properties_of};
+use crate::line_source::lines_of;
 use crate::missing_topic::naming_missing;
 use crate::progress::records_line;
 use crate::stop_signal::{Asked, stop_signal};
 
 mod deliveries;
 mod line_reader;
-mod line_source;
 mod record_reader;
 mod transactions;
 
 use deliveries::{Deliveries, Line};
-use line_source::lines_of_stdin;
 use record_reader::RecordReader;
 
 /// Read data from standard input and publish it to a topic.
@@ -203,7 +203,7 @@ fn merge<T: ToString>(properties: &mut Properties, key: &str, provided: Option<T
 async fn send_lines(producer: &Producer, reader: RecordReader, args: &ProducerArgs, deliveries: &Deliveries) -> anyhow::Result<ExitCode> {
     let topic: Arc<str> = args.topic.as_str().into();
     let prompt = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-    let mut blocks = lines_of_stdin(prompt);
+    let mut blocks = lines_of(std::io::stdin(), prompt);
     let progress = (!std::io::stdin().is_terminal()).then(|| records_line("sent"));
     let mut number = 0_u64;
     let mut topic_exists = false;
@@ -212,10 +212,14 @@ async fn send_lines(producer: &Producer, reader: RecordReader, args: &ProducerAr
             number += 1;
             let record = reader.record(line, number)?;
             let line = Line::new(number, &record);
+            let is_tombstone = is_unplaced_tombstone(&record);
             let sent = match topic_exists {
                 true => producer.send(record).await,
                 false => naming_missing(producer.cluster(), Some(&topic), producer.send(record)).await,
             };
+            if is_tombstone {
+                warn_of_tombstone(producer, &topic);
+            }
             topic_exists |= sent.is_ok();
             if args.sync {
                 let delivered = async { sent?.wait().await };
@@ -233,4 +237,24 @@ async fn send_lines(producer: &Producer, reader: RecordReader, args: &ProducerAr
         progress.finish_and_clear();
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Warns once, if the key could lie in another partition.
+fn warn_of_tombstone(producer: &Producer, topic: &str) {
+    static WARNING: Once = Once::new();
+    let is_partitioned = || {
+        producer
+            .cluster()
+            .metadata()
+            .topic(topic)
+            .is_some_and(|topic| topic.partitions.len() > 1)
+    };
+    if !WARNING.is_completed() && is_partitioned() {
+        WARNING.call_once(|| {
+            tracing::warn!(
+                "This tombstone goes to one partition, and misses a key that another partitioner, or a topic with fewer partitions, \
+                 has put elsewhere. `dohle produce --format jsonl` deletes a key from all partitions"
+            );
+        });
+    }
 }

@@ -3,16 +3,12 @@
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use clap::{Parser, ValueEnum};
-use dohle_client::cluster::Topics;
-use dohle_client::cluster_metadata::Topic;
 use dohle_client::config::IsolationLevel;
-use dohle_client::{Admin, ClientError, Cluster, ConsumerConfig};
-use dohle_protocol::ErrorCode;
+use dohle_client::{Cluster, ConsumerConfig};
 use dohle_records::bounds::{Bound, Bounds, Located};
 use dohle_records::decoding::{Decoder, Format};
 use dohle_records::filter::Filter;
@@ -21,13 +17,13 @@ use dohle_records::missing::sentences;
 use dohle_records::printer::{Escape, Printer};
 use dohle_records::reader::{Chunk, Outcome, Selection, read};
 use dohle_records::scan::Origin;
-use dohle_text::nearest::nearest;
 use indicatif::ProgressBar;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc::{self, Receiver};
 
 use crate::arguments::{UsageError, run_tool, trimmed, usage};
 use crate::connect::{ServerArgs, block_on, properties_of};
+use crate::missing_topic::existing_topic;
 use crate::output::plain;
 use crate::progress::offsets_bar;
 use crate::schema_registry::RegistryArgs;
@@ -195,28 +191,6 @@ async fn locate(args: &ConsumeArgs, config: ConsumerConfig) -> anyhow::Result<(O
         }
     }
     Ok((origin, located, selection))
-}
-
-async fn existing_topic(cluster: &Arc<Cluster>, name: &str) -> anyhow::Result<Topic> {
-    let names = [Arc::from(name)];
-    let named = Topics::Named {
-        names: &names,
-        create_missing: false,
-    };
-    let metadata = cluster.refresh_patiently(named).await?;
-    match metadata
-        .topics
-        .get(name)
-        .filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition)
-    {
-        Some(topic) if topic.partitions.is_empty() => bail!("Topic {name}: {}", ClientError::refused(topic.error.code(), None)),
-        Some(topic) => Ok(topic.clone()),
-        None => {
-            let topics = Admin::new(cluster.clone()).list_topics().await.unwrap_or_default();
-            let hint = nearest(name, topics.iter().map(|topic| &*topic.name)).map(|name| format!(" Did you mean {name}?"));
-            bail!("Topic {name} does not exist.{}", hint.unwrap_or_default())
-        }
-    }
 }
 
 /// A record's line feeds and tabs are escaped too, so that it cannot forge another record.

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use dohle_client::ConsumerRecord;
 use dohle_records::decoding::{Budget, Decoded, Decoder, Format, Part, Source};
+use dohle_records::subjects;
 use dohle_registry_client::RegistryClient;
 use dohle_schema::SchemaType;
 use dohle_schema::limits::validation_bytes;
 use dohle_service::bulk;
 use tokio::time::Instant;
 
-use super::topic_schemas;
 use crate::caller::Caller;
 use crate::limits::{
     CONSOLE_DECODED_BYTES_MAX, CONSOLE_PROBE_TIMEOUT, CONSOLE_SCHEMA_LOOKUPS_MAX, CONSOLE_SCHEMA_TIMEOUT, CONSOLE_STEP_TIME,
@@ -96,7 +96,7 @@ impl Checker {
         let known = &mut self.subjects[part as usize];
         if known.is_none() {
             let (registry, name) = (self.registry.as_ref()?, part.subject(topic));
-            let latest = tokio::time::timeout(CONSOLE_PROBE_TIMEOUT, Box::pin(topic_schemas::latest(registry, &name))).await;
+            let latest = tokio::time::timeout(CONSOLE_PROBE_TIMEOUT, Box::pin(subjects::latest(registry, &name))).await;
             *known = Some(matches!(latest, Ok(Ok(Some(_)))).then_some(name));
         }
         known.as_ref()?.as_deref()

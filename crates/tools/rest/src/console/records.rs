@@ -1,12 +1,17 @@
-//! Console endpoints that copy one record, and delete the records before an offset.
+//! Console endpoints that copy one record, spread a tombstone, and delete the records before an offset.
 
+use dohle_client::config::IsolationLevel;
 use dohle_client::{ConsumerRecord, ProducerRecord, TopicPartition};
 use dohle_records::decoding::{Decoded, Format, Part};
+use dohle_records::scan::Stretches;
+use dohle_records::subjects;
+use dohle_records::tombstones::Tombstones;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::decoding::Checker;
 use super::messages::read_one;
+use super::scan::{Extent, admit};
 use super::topic_schemas;
 use super::topics::describe;
 use crate::audit::Reported;
@@ -59,7 +64,7 @@ async fn check_readable(caller: &Caller, source: &str, copy: &ConsumerRecord, pa
     let (Some(registry), Some(_)) = (caller.proxy.registry_for(caller), part.of(copy)) else {
         return Ok(());
     };
-    let latest = tokio::time::timeout(CONSOLE_SCHEMA_TIMEOUT, topic_schemas::latest(&registry, &part.subject(&copy.topic)))
+    let latest = tokio::time::timeout(CONSOLE_SCHEMA_TIMEOUT, subjects::latest(&registry, &part.subject(&copy.topic)))
         .await
         .map_err(|_| "The schema registry is not responding.")?
         .map_err(|error| format!("The topic's schema cannot be looked up: {error}"))?;
@@ -82,6 +87,36 @@ async fn check_readable(caller: &Caller, source: &str, copy: &ConsumerRecord, pa
         Decoded::Invalid(reason) | Decoded::OverLimit(reason) | Decoded::Unavailable(reason) => Err(reason),
         decoded => checker.violation(copy, part, &decoded)?.map_or(Ok(()), Err),
     }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Place {
+    topic: String,
+    partition: i32,
+    offset: i64,
+}
+
+/// Copies a tombstone to the other partitions that have its key, and responds with their number.
+pub(super) async fn spread(caller: Caller, body: RequestBody) -> RestResult {
+    let place: Place = body.parse()?;
+    let record = read_one(&caller, &place.topic, place.partition, place.offset).await?;
+    if record.key.is_none() || record.value.is_some() {
+        return Err(RestError::unprocessable("The message is no tombstone."));
+    }
+    let topic = describe(&caller.clients().admin().await?, &place.topic).await?;
+    let all = Stretches::from_iter(topic.partitions.iter().map(|partition| (partition.index, 0..i64::MAX)));
+    let (origin, _permits) = admit(&caller, &topic, &all, IsolationLevel::ReadUncommitted, Extent::All).await?;
+    let mut tombstones = Tombstones::new(origin);
+    tombstones.add(ProducerRecord {
+        partition: Some(record.partition),
+        timestamp_ms: Some(record.timestamp_ms),
+        headers: record.headers,
+        ..ProducerRecord::new(topic.name, record.key, None)
+    });
+    let producer = caller.clients().producer().await?;
+    let copies = tombstones.spread(&producer).await;
+    Ok(json(&copies.map_err(|error| RestError::unavailable(error.to_string()))?))
 }
 
 #[derive(Deserialize)]

@@ -7,11 +7,12 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use dohle_client::Producer;
+use dohle_records::tombstones::is_unplaced_tombstone;
 use tokio::time::Instant;
 
-use super::ProducerArgs;
-use super::line_source::lines_of_stdin;
 use super::record_reader::RecordReader;
+use super::{ProducerArgs, warn_of_tombstone};
+use crate::line_source::lines_of;
 use crate::missing_topic::naming_missing;
 use crate::stop_signal::{Asked, stop_signal};
 
@@ -49,7 +50,7 @@ pub(super) async fn produce(producer: Producer, reader: &RecordReader, args: &Pr
 async fn send_lines(producer: &Producer, reader: &RecordReader, args: &ProducerArgs, tally: &mut Tally) -> anyhow::Result<()> {
     let commit_every = args.transaction_duration_ms.map(Duration::from_millis);
     producer.init_transactions().await?;
-    let mut blocks = lines_of_stdin(std::io::stdin().is_terminal() && std::io::stdout().is_terminal());
+    let mut blocks = lines_of(std::io::stdin(), std::io::stdin().is_terminal() && std::io::stdout().is_terminal());
     let mut commit_at = None;
     loop {
         let block = tokio::select! {
@@ -77,12 +78,16 @@ async fn send_lines(producer: &Producer, reader: &RecordReader, args: &ProducerA
 
 async fn send_line(producer: &Producer, reader: &RecordReader, args: &ProducerArgs, line: Bytes, number: u64) -> anyhow::Result<()> {
     let record = reader.record(line, number)?;
+    let is_tombstone = is_unplaced_tombstone(&record);
     let lost = || format!("Line {number} is lost");
     let sent = match number {
         1 => naming_missing(producer.cluster(), Some(&args.topic), producer.send(record)).await,
         _ => producer.send(record).await,
     };
     let delivery = sent.with_context(lost)?;
+    if is_tombstone {
+        warn_of_tombstone(producer, &args.topic);
+    }
     if args.sync {
         delivery.wait().await.with_context(lost)?;
     }

@@ -1,4 +1,4 @@
-//! Lines of standard input, read ahead by a thread, in blocks and without copying each.
+//! Lines of a file or of standard input, read ahead by a thread, in blocks and without copying each.
 
 use std::io::{self, Read, Write};
 
@@ -10,10 +10,10 @@ use crate::limits::{LINE_BLOCKS_AHEAD, LINE_BYTES_MAX};
 const READ_BYTES: usize = 256 * 1024;
 
 /// Ends after the last line, or with an error. `prompt` asks for each line on stdout, as Kafka does on a terminal.
-pub(super) fn lines_of_stdin(prompt: bool) -> mpsc::Receiver<io::Result<Vec<Bytes>>> {
+pub(crate) fn lines_of(input: impl Read + Send + 'static, prompt: bool) -> mpsc::Receiver<io::Result<Vec<Bytes>>> {
     let (sender, receiver) = mpsc::channel(LINE_BLOCKS_AHEAD);
     std::thread::spawn(move || {
-        let mut blocks = LineBlocks::new(io::stdin());
+        let mut blocks = LineBlocks::new(input);
         loop {
             if prompt {
                 let _ = io::stdout().write_all(b">").and_then(|()| io::stdout().flush());
@@ -75,12 +75,12 @@ impl<R: Read> LineBlocks<R> {
                 }
             }
             let rest = &self.buffer[self.searched..];
-            let Some(end) = rest.iter().position(|&byte| byte == b'\n' || byte == b'\r') else {
+            let Some(end) = memchr::memchr2(b'\n', b'\r', rest) else {
                 break;
             };
             self.after_return = rest[end] == b'\r';
-            let line = self.buffer.split_to(self.searched + end + 1).freeze();
-            lines.push(line.slice(..line.len() - 1));
+            lines.push(self.buffer.split_to(self.searched + end).freeze());
+            self.buffer.advance(1);
             self.searched = 0;
         }
         self.searched = self.buffer.len();

@@ -1,0 +1,208 @@
+//! Sends the records of `produce`, and keeps account of which lines were written.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use anyhow::Context;
+use clap::ValueEnum;
+use dohle_client::cluster_metadata::Topic;
+use dohle_client::producer::partitioner::partition_for_key;
+use dohle_client::producer::{Delivery, ProduceError};
+use dohle_client::{ConsumerConfig, Producer, ProducerRecord, Properties};
+use dohle_records::scan::Origin;
+use dohle_records::tombstones::{Tombstones, is_unplaced_tombstone};
+use tokio::time::Instant;
+
+use crate::limits::{DELIVERIES_PENDING_MAX, FAILED_LINES_SHOWN_MAX};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum Partitioner {
+    /// As Java's clients do
+    Murmur2,
+    /// As librdkafka does, under the clients for Python, Go, .NET and others
+    Crc32,
+}
+
+pub(super) struct Writer {
+    producer: Producer,
+    topic: Arc<str>,
+    partitioner: Partitioner,
+    partitions: usize,
+    transaction: Option<Transaction>,
+    /// With their lines, in the order of the input.
+    pending: VecDeque<(u64, Delivery)>,
+    sent: u64,
+    last_line: u64,
+    written: u64,
+    /// The first few.
+    failures: Vec<(u64, ProduceError)>,
+    tombstones: Tombstones,
+    /// Tombstones that were written to further partitions.
+    extra_tombstones: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Transaction {
+    Open,
+    /// Its commit was asked for, and not confirmed.
+    Committing,
+    Committed,
+}
+
+impl Writer {
+    pub(super) async fn begin(producer: Producer, topic: Topic, partitioner: Partitioner, is_atomic: bool) -> anyhow::Result<Writer> {
+        if is_atomic {
+            producer.init_transactions().await.context("Unable to begin a transaction")?;
+            producer.begin_transaction()?;
+        }
+        let cluster = producer.cluster().clone();
+        let mut defaults = Properties::default();
+        defaults.set("bootstrap.servers", cluster.config().bootstrap_servers.join(","));
+        let config = ConsumerConfig {
+            client: cluster.config().clone(),
+            ..ConsumerConfig::from_properties(&defaults)?
+        };
+        Ok(Writer {
+            producer,
+            topic: topic.name.clone(),
+            partitioner,
+            partitions: topic.partitions.len(),
+            tombstones: Tombstones::new(Origin { cluster, config, topic }),
+            transaction: is_atomic.then_some(Transaction::Open),
+            pending: VecDeque::new(),
+            sent: 0,
+            last_line: 0,
+            written: 0,
+            failures: Vec::new(),
+            extra_tombstones: 0,
+        })
+    }
+
+    pub(super) fn sent(&self) -> u64 {
+        self.sent
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        !self.failures.is_empty()
+    }
+
+    pub(super) async fn send(&mut self, line: u64, mut record: ProducerRecord) -> anyhow::Result<()> {
+        let is_tombstone = is_unplaced_tombstone(&record) && self.partitions > 1;
+        if let (None, Some(key)) = (record.partition, &record.key) {
+            record.partition = Some(match self.partitioner {
+                Partitioner::Murmur2 => partition_for_key(key, self.partitions),
+                Partitioner::Crc32 => (crc32fast::hash(key) as usize % self.partitions) as i32,
+            });
+        }
+        let tombstone = is_tombstone.then(|| record.clone());
+        let delivery = self.producer.send(record).await.with_context(|| format!("Line {line}"))?;
+        self.pending.push_back((line, delivery));
+        (self.sent, self.last_line) = (self.sent + 1, line);
+        if let Some(tombstone) = tombstone {
+            self.tombstones.add(tombstone);
+        }
+        Ok(())
+    }
+
+    /// Call it between blocks of lines. Bounds what is pending, and notices new partitions.
+    pub(super) async fn keep_up(&mut self) -> anyhow::Result<()> {
+        while self.pending.len() > DELIVERIES_PENDING_MAX || self.pending.front().is_some_and(|(_, first)| first.outcome().is_some()) {
+            self.settle_first().await;
+        }
+        if let Some(topic) = self.producer.cluster().metadata().topic(&self.topic) {
+            self.partitions = self.partitions.max(topic.partitions.len());
+        }
+        if self.tombstones.due().is_some_and(|due| due <= Instant::now()) {
+            self.spread_tombstones().await?;
+        }
+        Ok(())
+    }
+
+    /// For a pause in the input. Returns once a line has failed, or [`Writer::keep_up`] has work. Cancel-safe.
+    pub(super) async fn idle(&mut self) {
+        while !self.pending.is_empty() {
+            self.settle_first().await;
+            if self.has_failed() {
+                return;
+            }
+        }
+        match self.tombstones.due() {
+            Some(due) => tokio::time::sleep_until(due).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    async fn settle_first(&mut self) {
+        let Some((line, delivery)) = self.pending.front() else { return };
+        match delivery.wait().await {
+            Ok(_) => self.written += 1,
+            Err(error) if self.failures.len() < FAILED_LINES_SHOWN_MAX => self.failures.push((*line, error)),
+            Err(_) => {}
+        }
+        self.pending.pop_front();
+    }
+
+    async fn spread_tombstones(&mut self) -> anyhow::Result<()> {
+        let spread = self.tombstones.spread(&self.producer).await;
+        self.extra_tombstones += spread.context(
+            "The deleted keys may remain in other partitions. Run the command again, or name each partition and use --keep partition",
+        )?;
+        Ok(())
+    }
+
+    /// Waits for all that was sent. A transaction is committed only if the input `is_whole`.
+    pub(super) async fn end(&mut self, is_whole: bool) -> anyhow::Result<()> {
+        let ended = self.complete(is_whole).await;
+        if self.transaction == Some(Transaction::Open) {
+            // Otherwise it times out.
+            let _ = self.producer.abort_transaction().await;
+        }
+        ended
+    }
+
+    async fn complete(&mut self, is_whole: bool) -> anyhow::Result<()> {
+        if self.transaction.is_some() && !is_whole {
+            return Ok(());
+        }
+        self.producer.flush().await;
+        while !self.pending.is_empty() {
+            self.settle_first().await;
+        }
+        if self.transaction.is_some() && self.has_failed() {
+            return Ok(());
+        }
+        self.spread_tombstones().await?;
+        if self.transaction.is_some() {
+            self.transaction = Some(Transaction::Committing);
+            self.producer.commit_transaction().await.context("The commit failed")?;
+            self.transaction = Some(Transaction::Committed);
+        }
+        Ok(())
+    }
+
+    /// The lines that failed, and how many were written.
+    pub(super) fn report(&self, is_whole: bool) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.failures.iter().map(|(line, error)| format!("Line {line}: {error}")));
+        let (topic, records) = (&self.topic, counted(self.written, "record"));
+        lines.push(match self.transaction {
+            Some(Transaction::Open) => format!("Wrote no record to {topic}: the transaction was not committed."),
+            Some(Transaction::Committing) => format!("Either all {records} are in {topic}, or none. `dohle consume` shows which."),
+            _ if self.written < self.sent => format!(
+                "Wrote {records} to {topic}. {} more, up to line {}, were refused or not acknowledged. No later line was sent.",
+                self.sent - self.written,
+                self.last_line
+            ),
+            _ if is_whole || self.sent == 0 => format!("Wrote {records} to {topic}."),
+            _ => format!("Wrote {records} to {topic}, up to line {}.", self.last_line),
+        });
+        if self.extra_tombstones > 0 && matches!(self.transaction, None | Some(Transaction::Committed)) {
+            let tombstones = counted(self.extra_tombstones as u64, "more tombstone");
+            lines.push(format!("Wrote {tombstones}, for keys that also lay in other partitions."));
+        }
+        lines
+    }
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

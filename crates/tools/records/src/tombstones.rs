@@ -1,0 +1,147 @@
+//! Sends a tombstone to every partition that has its key. Another partitioner, or added partitions, may have put the key anywhere.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use bytes::Bytes;
+use dohle_client::admin::offsets::at;
+use dohle_client::config::IsolationLevel::ReadUncommitted;
+use dohle_client::producer::ProduceError;
+use dohle_client::{Producer, ProducerRecord};
+use dohle_service::clock::now_ms;
+use tokio::time::Instant;
+
+use crate::bounds::Located;
+use crate::limits::TOMBSTONE_BYTES_MAX;
+use crate::missing::{Cause, Missing, sentences};
+use crate::scan::{Origin, Pace, Scan};
+
+/// Tombstones wait at least so long for others, so that one search serves many.
+const WAIT_MIN: Duration = Duration::from_secs(1);
+
+/// They also wait so many times as long as the last search took, so that searches take a bounded share of a long input's time.
+const WAIT_PER_SEARCH_TIME: u32 = 10;
+
+/// Whether the record deletes a key, and leaves the partition to the partitioner.
+pub fn is_unplaced_tombstone(record: &ProducerRecord) -> bool {
+    record.partition.is_none() && record.key.is_some() && record.value.is_none()
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum SpreadError {
+    #[error("the topic cannot be searched. {}", sentences(.0).join(" "))]
+    Search(Vec<Missing>),
+    #[error(transparent)]
+    Produce(#[from] ProduceError),
+}
+
+/// Tombstones that have gone to their usual partitions, and not yet to any other.
+pub struct Tombstones {
+    origin: Origin,
+    by_key: HashMap<Bytes, ProducerRecord>,
+    bytes: usize,
+    wait: Duration,
+    due: Option<Instant>,
+}
+
+impl Tombstones {
+    pub fn new(mut origin: Origin) -> Tombstones {
+        // An open transaction may still commit a value, and may be the writer's own.
+        origin.config.isolation = ReadUncommitted;
+        Tombstones {
+            origin,
+            by_key: HashMap::new(),
+            bytes: 0,
+            wait: WAIT_MIN,
+            due: None,
+        }
+    }
+
+    /// `tombstone` names the partition that it has gone to.
+    pub fn add(&mut self, mut tombstone: ProducerRecord) {
+        // A slice would keep a whole block of input alive.
+        let key = Bytes::copy_from_slice(tombstone.key.as_deref().unwrap_or_default());
+        let headers = tombstone
+            .headers
+            .iter()
+            .map(|header| header.key.len() + header.value.as_ref().map_or(0, Bytes::len));
+        self.bytes += size_of::<ProducerRecord>() + key.len() + headers.sum::<usize>();
+        tombstone.key = Some(key.clone());
+        // The copies are written later than a new value that follows the tombstone, and must not count as newer.
+        tombstone.timestamp_ms = Some((tombstone.timestamp_ms.unwrap_or_else(now_ms) - 1).max(0));
+        self.by_key.insert(key, tombstone);
+        let wait = if self.bytes > TOMBSTONE_BYTES_MAX {
+            Duration::ZERO
+        } else {
+            self.wait
+        };
+        self.due = self.due.into_iter().chain([Instant::now() + wait]).min();
+    }
+
+    /// When to call [`Tombstones::spread`], if the input goes on until then.
+    pub fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// Reads the topic once, and writes the tombstones to the other partitions that have a value of their keys. Returns how many it wrote.
+    pub async fn spread(&mut self, producer: &Producer) -> Result<usize, SpreadError> {
+        if self.by_key.is_empty() {
+            return Ok(0);
+        }
+        let began = Instant::now();
+        let holders = Box::pin(self.holders()).await.map_err(SpreadError::Search)?;
+        self.wait = WAIT_MIN.max(began.elapsed() * WAIT_PER_SEARCH_TIME);
+        let mut deliveries = Vec::new();
+        for (partition, key) in &holders {
+            let copy = ProducerRecord {
+                partition: Some(*partition),
+                ..self.by_key[key].clone()
+            };
+            deliveries.push(producer.send(copy).await?);
+        }
+        for delivery in &deliveries {
+            delivery.wait().await?;
+        }
+        self.by_key.clear();
+        (self.bytes, self.due) = (0, None);
+        Ok(deliveries.len())
+    }
+
+    async fn holders(&self) -> Result<BTreeSet<(i32, Bytes)>, Vec<Missing>> {
+        let origin = &self.origin;
+        let mut located = Located {
+            stretches: origin.topic.partitions.iter().map(|partition| (partition.index, 0..0)).collect(),
+            missing: Vec::new(),
+        };
+        let starts = located.offsets(origin, at::EARLIEST, ReadUncommitted).await;
+        let ends = located.offsets(origin, at::LATEST, ReadUncommitted).await;
+        if !located.missing.is_empty() {
+            return Err(located.missing);
+        }
+        located
+            .stretches
+            .iter_mut()
+            .for_each(|(index, stretch)| *stretch = starts[index]..ends[index]);
+        let mut scan = Scan::begin(origin, located.stretches.clone(), Pace::Ahead).await.map_err(|error| {
+            let cause = Cause::Failed(error.to_string());
+            Vec::from_iter(
+                located
+                    .stretches
+                    .into_iter()
+                    .map(|(index, offsets)| Missing::new(index, offsets, cause.clone())),
+            )
+        })?;
+        let mut holders = BTreeSet::new();
+        while !scan.left().is_empty() {
+            for record in scan.next_or_lose(Some(origin.config.client.api_timeout)).await {
+                let key = record.key.as_ref().filter(|_| record.value.is_some());
+                let found = key.and_then(|key| self.by_key.get_key_value(key));
+                let elsewhere = found.filter(|(_, tombstone)| tombstone.partition != Some(record.partition));
+                holders.extend(elsewhere.map(|(key, _)| (record.partition, key.clone())));
+            }
+        }
+        let mut missing = scan.take_missing();
+        missing.retain(|missing| missing.cause != Cause::Deleted);
+        if missing.is_empty() { Ok(holders) } else { Err(missing) }
+    }
+}
