@@ -51,7 +51,7 @@ pub(crate) fn hand_over(flags: impl FnOnce() -> Command) -> bool {
 
 pub(crate) fn flags_of_tool(tool: &Tool) -> Option<Command> {
     FLAGS_REQUEST.set(Some(FlagsRequest::Open));
-    tool.run(&["--help".into()]);
+    _ = tool.run(&["--help".into()]);
     match FLAGS_REQUEST.take()? {
         FlagsRequest::Done(flags) => Some(*flags),
         FlagsRequest::Open => None,

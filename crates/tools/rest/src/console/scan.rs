@@ -88,8 +88,8 @@ impl TimedScan {
     pub(super) async fn next(&mut self) -> Result<Option<Vec<ConsumerRecord>>, RestError> {
         let is_late = Instant::now() >= self.deadline;
         // A page without a partition of which nothing is read yet would not be in the order of time.
-        let is_any_silent = || self.left().iter().any(|(index, left)| *left == self.wanted[index]);
-        if self.left().is_empty() || is_late && (self.late_polls == 0 || !is_any_silent()) {
+        let is_any_silent = |scan: &Self| scan.left().iter().any(|(index, left)| *left == scan.wanted[index]);
+        if self.left().is_empty() || is_late && (self.late_polls == 0 || !is_any_silent(self)) {
             return Ok(None);
         }
         self.late_polls -= u32::from(is_late);
