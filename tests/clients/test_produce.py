@@ -193,6 +193,10 @@ def test_nothing_is_written_to_a_missing_topic_or_in_the_wrong_format(address: s
     wrapped = write(address, topic, "", '{"offset":1,"value_encoding":"text","value":"a"}\n', check=False)
     assert wrapped.returncode == 1 and "--format jsonl" in wrapped.stderr
     assert stored(address, topic) == []
+    produce(address, topic, [{"value": framed(7)}])
+    plain = write(address, topic, "", "a\n", check=False)
+    assert plain.returncode == 1 and "--schema-registry" in plain.stderr
+    assert len(stored(address, topic)) == 1
 
 
 def test_a_tombstone_reaches_every_partition_that_has_its_key(address: str, topic: str) -> None:
@@ -217,6 +221,7 @@ def test_a_tombstone_reaches_every_partition_that_has_its_key(address: str, topi
         poll("the keys are deleted", lambda: alive() == {(b"stays", b"old")}, WAIT_S)
     assert process.returncode == 0
 
+    assert "no value for 1 deleted key" in write(address, topic, "--format jsonl", '{"key":"misspelt","value":null}').stderr
     count = len(stored(address, topic, 6))
     write(address, topic, "--format jsonl --keep partition", '{"partition":0,"key":"c-1","value":null}\n')
     flags = ["--bootstrap-server", address, "--topic", topic, "--property", "parse.key=true", "--property", "null.marker=-"]

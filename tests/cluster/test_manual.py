@@ -552,6 +552,7 @@ def records(page: Page, site: Site) -> None:
     one.write("orders.csv", page["orders.csv"])
     one.run(page["--key id"])
     one.run(page["--latest"])
+    assert json.loads(one.run(page["--where"]))["id"] == "8"
     one.run("dohle topics --create --topic orders --partitions 3 --profile test")
     one.run(page["--keep"])
     assert len(one.run("dohle consume orders --profile test").splitlines()) == 6

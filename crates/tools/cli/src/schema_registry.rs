@@ -46,7 +46,8 @@ impl RegistryArgs {
 
     /// Like [`RegistryArgs::client`], but also `None` if nothing names a registry and none runs at the default address.
     pub(crate) async fn running(&self, kafka: &mut Properties) -> anyhow::Result<Option<RegistryClient>> {
-        let is_named = self.schema_registry.is_some() || kafka.get(URL_KEY).is_some();
+        let of_profile = profiles::active().and_then(|target| target.registry.get(URL_KEY));
+        let is_named = self.schema_registry.as_deref().or(kafka.get(URL_KEY)).or(of_profile).is_some();
         let Some(client) = self.client(kafka)? else { return Ok(None) };
         let is_registry = async || match client.request("GET", "/schemas/types", None).await {
             Ok(_) => true,

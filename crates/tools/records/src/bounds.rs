@@ -113,6 +113,20 @@ impl Bounds {
 }
 
 impl Located {
+    /// All records of the topic, also those of open transactions.
+    pub(crate) async fn whole(origin: &Origin) -> Located {
+        let mut located = Located {
+            stretches: origin.topic.partitions.iter().map(|partition| (partition.index, 0..0)).collect(),
+            missing: Vec::new(),
+        };
+        let starts = located.offsets(origin, at::EARLIEST, ReadUncommitted).await;
+        let ends = located.offsets(origin, at::LATEST, ReadUncommitted).await;
+        for (index, stretch) in &mut located.stretches {
+            *stretch = starts[index]..ends[index];
+        }
+        located
+    }
+
     /// Moves each start to the first record with this time or a later one.
     pub(crate) async fn skip_to(&mut self, origin: &Origin, time_ms: i64) {
         let found = self.offsets(origin, time_ms.max(0), ReadUncommitted).await;
@@ -136,7 +150,7 @@ impl Located {
     }
 
     /// An offset for each partition that stays. The others are missing from now on.
-    pub(crate) async fn offsets(&mut self, origin: &Origin, time_ms: i64, isolation: IsolationLevel) -> BTreeMap<i32, i64> {
+    async fn offsets(&mut self, origin: &Origin, time_ms: i64, isolation: IsolationLevel) -> BTreeMap<i32, i64> {
         let mut offsets = BTreeMap::new();
         if self.stretches.is_empty() {
             return offsets;

@@ -75,6 +75,11 @@ impl Importer {
         }
     }
 
+    /// Whether each line will become a value without a schema id.
+    pub async fn writes_plain_values(&mut self) -> Result<bool, String> {
+        Ok(self.options.format != Format::Jsonl && self.values.latest().await?.is_none())
+    }
+
     /// The line in which the last record began, counted from 1.
     pub fn line_number(&self) -> u64 {
         self.first_line
@@ -178,6 +183,15 @@ pub fn is_exported_line(line: &[u8]) -> bool {
 
 /// The member with this name, or else the one that its dots lead to.
 fn field_at<'a>(object: Item<'a>, path: &str) -> Option<Item<'a>> {
-    let member = |name: &str| object.members().find(|(key, _)| key.text() == name).map(|(_, value)| value);
+    let member = |name: &str| {
+        let exact = object.members().find(|(key, _)| key.text() == name);
+        let similar = || object.members().find(|(key, _)| folded(&key.text()) == folded(name));
+        exact.or_else(similar).map(|(_, value)| value)
+    };
     member(path).or_else(|| path.split_once('.').and_then(|(name, rest)| field_at(member(name)?, rest)))
+}
+
+/// A name without the case and the separators in which people's headers differ.
+fn folded(name: &str) -> String {
+    name.replace(['_', ' ', '-'], "").to_lowercase()
 }

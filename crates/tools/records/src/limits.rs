@@ -31,3 +31,8 @@ pub const CSV_ROW_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// The tombstones that wait for one search of their topic.
 pub const TOMBSTONE_BYTES_MAX: usize = 128 * 1024 * 1024;
+
+/// So many of the last offsets, in so many partitions, show whether a topic's values have a schema.
+pub const SAMPLE_OFFSETS: i64 = 4;
+pub const SAMPLE_PARTITIONS: usize = 3;
+pub const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,10 +1,9 @@
 //! Sends a tombstone to every partition that has its key. Another partitioner, or added partitions, may have put the key anywhere.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use dohle_client::admin::offsets::at;
 use dohle_client::config::IsolationLevel::ReadUncommitted;
 use dohle_client::producer::ProduceError;
 use dohle_client::{Producer, ProducerRecord};
@@ -33,6 +32,15 @@ pub enum SpreadError {
     Search(Vec<Missing>),
     #[error(transparent)]
     Produce(#[from] ProduceError),
+}
+
+/// What [`Tombstones::spread`] has done.
+#[derive(Debug, Default, Clone, Copy, serde::Serialize)]
+pub struct Spread {
+    /// The tombstones that it wrote.
+    pub copies: usize,
+    /// The keys of which the topic has no value. They may be misspelt, or encoded in another way.
+    pub unknown_keys: usize,
 }
 
 /// Tombstones that have gone to their usual partitions, and not yet to any other.
@@ -83,45 +91,42 @@ impl Tombstones {
         self.due
     }
 
-    /// Reads the topic once, and writes the tombstones to the other partitions that have a value of their keys. Returns how many it wrote.
-    pub async fn spread(&mut self, producer: &Producer) -> Result<usize, SpreadError> {
+    /// Reads the topic once, and writes the tombstones to the other partitions that have a value of their keys.
+    pub async fn spread(&mut self, producer: &Producer) -> Result<Spread, SpreadError> {
         if self.by_key.is_empty() {
-            return Ok(0);
+            return Ok(Spread::default());
         }
         let began = Instant::now();
-        let holders = Box::pin(self.holders()).await.map_err(SpreadError::Search)?;
+        let holders = Box::pin(self.holders()).await;
+        // A search that is cancelled keeps them.
+        let by_key = std::mem::take(&mut self.by_key);
+        (self.bytes, self.due) = (0, None);
+        let holders = holders.map_err(SpreadError::Search)?;
         self.wait = WAIT_MIN.max(began.elapsed() * WAIT_PER_SEARCH_TIME);
+        let unknown_keys = by_key.len() - HashSet::<&Bytes>::from_iter(holders.iter().map(|(_, key)| key)).len();
         let mut deliveries = Vec::new();
-        for (partition, key) in &holders {
+        for (partition, key) in holders.iter().filter(|(partition, key)| by_key[key].partition != Some(*partition)) {
             let copy = ProducerRecord {
                 partition: Some(*partition),
-                ..self.by_key[key].clone()
+                ..by_key[key].clone()
             };
             deliveries.push(producer.send(copy).await?);
         }
         for delivery in &deliveries {
             delivery.wait().await?;
         }
-        self.by_key.clear();
-        (self.bytes, self.due) = (0, None);
-        Ok(deliveries.len())
+        Ok(Spread {
+            copies: deliveries.len(),
+            unknown_keys,
+        })
     }
 
     async fn holders(&self) -> Result<BTreeSet<(i32, Bytes)>, Vec<Missing>> {
         let origin = &self.origin;
-        let mut located = Located {
-            stretches: origin.topic.partitions.iter().map(|partition| (partition.index, 0..0)).collect(),
-            missing: Vec::new(),
-        };
-        let starts = located.offsets(origin, at::EARLIEST, ReadUncommitted).await;
-        let ends = located.offsets(origin, at::LATEST, ReadUncommitted).await;
+        let located = Located::whole(origin).await;
         if !located.missing.is_empty() {
             return Err(located.missing);
         }
-        located
-            .stretches
-            .iter_mut()
-            .for_each(|(index, stretch)| *stretch = starts[index]..ends[index]);
         let mut scan = Scan::begin(origin, located.stretches.clone(), Pace::Ahead).await.map_err(|error| {
             let cause = Cause::Failed(error.to_string());
             Vec::from_iter(
@@ -136,8 +141,7 @@ impl Tombstones {
             for record in scan.next_or_lose(Some(origin.config.client.api_timeout)).await {
                 let key = record.key.as_ref().filter(|_| record.value.is_some());
                 let found = key.and_then(|key| self.by_key.get_key_value(key));
-                let elsewhere = found.filter(|(_, tombstone)| tombstone.partition != Some(record.partition));
-                holders.extend(elsewhere.map(|(key, _)| (record.partition, key.clone())));
+                holders.extend(found.map(|(key, _)| (record.partition, key.clone())));
             }
         }
         let mut missing = scan.take_missing();

@@ -110,7 +110,8 @@ export const produce = (topic, partitions) => {
       const result = `The message has offset ${offset} in partition ${index}.`;
       try {
         const needsSearch = isUnplacedTombstone(message) && partitions > 1;
-        const copies = needsSearch ? await call("api/records/spread", { body: { topic, partition: index, offset } }) : 0;
+        const { copies, unknown_keys } = needsSearch ? await call("api/records/spread", { body: { topic, partition: index, offset } }) : { copies: 0, unknown_keys: 0 };
+        if (unknown_keys) return `${result} The topic had no value for this key.`;
         return copies ? `${result} The key also lay in ${counted(copies, "other partition")}, and has a tombstone there too.` : result;
       } catch (error) {
         throw new Error(`${result} But the key may remain in other partitions: ${/** @type {Error} */ (error).message}`);

@@ -5,11 +5,14 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, bail};
 use clap::{Parser, ValueEnum};
-use dohle_client::{Producer, ProducerConfig, Properties};
+use dohle_client::{Cluster, ConsumerConfig, Producer, ProducerConfig, Properties};
 use dohle_records::import::{self, Importer, is_exported_line};
+use dohle_records::scan::Origin;
+use dohle_records::subjects::recent_schema_id;
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
 use crate::arguments::{run_tool, usage};
@@ -88,9 +91,18 @@ fn produce(args: &ProduceArgs) -> anyhow::Result<ExitCode> {
     block_on(async {
         let registry = args.registry.running(&mut properties).await?;
         let producer = Producer::connect(ProducerConfig::from_properties(&properties)?).await?;
-        let topic = existing_topic(producer.cluster(), &args.topic).await?;
-        let mut importer = Importer::new(topic.name.clone(), registry, options);
-        let mut writer = Writer::begin(producer, topic, args.partitioner, args.atomic).await?;
+        let origin = origin(producer.cluster().clone(), &args.topic).await?;
+        let mut importer = Importer::new(origin.topic.name.clone(), registry, options);
+        if importer.writes_plain_values().await.map_err(anyhow::Error::msg)?
+            && let Some(id) = recent_schema_id(&origin).await
+        {
+            bail!(
+                "The values of {0} have schema {id}, so its consumers could not read plain text. Name the registry that has {0}-value with \
+                 --schema-registry. `dohle console-producer` writes the lines as they are, or with any subject.",
+                args.topic
+            );
+        }
+        let mut writer = Writer::begin(producer, origin, args.partitioner, args.atomic).await?;
         let outcome = tokio::select! {
             sent = send_lines(args, input, &mut importer, &mut writer) => sent.map(|()| ExitCode::SUCCESS),
             code = stop_signal(Asked::Once) => code,
@@ -110,6 +122,18 @@ fn produce(args: &ProduceArgs) -> anyhow::Result<ExitCode> {
             _ => ExitCode::FAILURE,
         })
     })
+}
+
+/// For reading the topic, which tells whether it has a schema, and where its keys are.
+async fn origin(cluster: Arc<Cluster>, topic: &str) -> anyhow::Result<Origin> {
+    let topic = existing_topic(&cluster, topic).await?;
+    let mut defaults = Properties::default();
+    defaults.set("bootstrap.servers", cluster.config().bootstrap_servers.join(","));
+    let config = ConsumerConfig {
+        client: cluster.config().clone(),
+        ..ConsumerConfig::from_properties(&defaults)?
+    };
+    Ok(Origin { cluster, config, topic })
 }
 
 /// Ends early, and without an error, once the cluster has refused a line.

@@ -10,6 +10,7 @@ use dohle_schema::json::{self, Value};
 use dohle_schema::typed::{Member, Primitive, Shape};
 use dohle_schema::{JsonStyle, Schema};
 
+use super::folded;
 use crate::limits::CSV_ROW_BYTES_MAX;
 
 /// The first is the default.
@@ -29,10 +30,22 @@ pub(super) struct Rows {
 struct Column {
     /// Empty in the unused columns that a spreadsheet may save.
     name: String,
-    is_text: bool,
+    cell: Cell,
     /// What an empty cell stands for. `None` leaves the field out.
     if_empty: Option<Value>,
 }
+
+/// What a column's cells are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cell {
+    Text,
+    /// A date or time. A small number is a spreadsheet's count of days, or seconds, and would be read in another unit.
+    Time,
+    Json,
+}
+
+/// The digits of a time in milliseconds since 1973.
+const TIMESTAMP_DIGITS_MIN: usize = 12;
 
 impl Rows {
     pub(super) fn new(schema: Option<Arc<Schema>>) -> Rows {
@@ -57,10 +70,10 @@ impl Rows {
             }
             // Excel's way to name the delimiter.
             (none, Some(&[delimiter])) => {
-                *none = Some(Cells::new(delimiter));
+                *none = Some(Cells::new(delimiter, ""));
                 return Ok(None);
             }
-            (none, _) => none.insert(Cells::new(delimiter_of(line))),
+            (none, _) => none.insert(Cells::new(delimiter_of(line), line)),
         };
         let row = cells.read(line)?.filter(|row| row.iter().any(|cell| !cell.trim().is_empty()));
         let Some(row) = row else { return Ok(None) };
@@ -108,13 +121,15 @@ fn columns(header: &[&str], schema: Option<&Schema>) -> Result<Vec<Column>, Stri
     };
     let template = schema.and_then(|schema| json::parse(schema.templates().first()?.json.as_ref()?).ok());
     let mut names = BTreeSet::new();
-    let columns = header.iter().map(|name| name.trim()).map(|name| {
+    let columns = header.iter().map(|name| {
+        let member = member(&members, name.trim());
+        let name = member.map_or(name.trim(), |member| &member.name);
         if !name.is_empty() && !names.insert(name) {
             return Err(format!("the header has the column {name:?} twice"));
         }
         Ok(Column {
             name: name.to_owned(),
-            is_text: member(&members, name).is_none_or(|member| is_text(&member.shape)),
+            cell: member.map_or(Cell::Text, |member| Cell::of(&member.shape)),
             if_empty: match (schema, &template) {
                 (None, _) => Some(Value::String(String::new())),
                 (Some(schema), Some(Value::Object(template))) => if_empty(schema, template, name),
@@ -125,16 +140,21 @@ fn columns(header: &[&str], schema: Option<&Schema>) -> Result<Vec<Column>, Stri
     columns.collect()
 }
 
-/// Protobuf knows `order_id` as `orderId` too.
+/// `Order ID` and `orderId` name the field `order_id` too.
 fn member<'a>(members: &'a [Member], name: &str) -> Option<&'a Member> {
-    let folded = |name: &str| name.replace('_', "").to_lowercase();
     let exact = members.iter().find(|member| member.name == name);
     exact.or_else(|| members.iter().find(|member| folded(&member.name) == folded(name)))
 }
 
-fn is_text(shape: &Shape) -> bool {
-    use Primitive::{Binary, Fixed, String, Uuid};
-    matches!(shape, Shape::Primitive(String | Uuid | Binary | Fixed(_)))
+impl Cell {
+    fn of(shape: &Shape) -> Cell {
+        use Primitive::{Binary, Date, Fixed, String, Time, Timestamp, TimestampTz, Uuid};
+        match shape {
+            Shape::Primitive(String | Uuid | Binary | Fixed(_)) => Cell::Text,
+            Shape::Primitive(Date | Time | Timestamp | TimestampTz) => Cell::Time,
+            _ => Cell::Json,
+        }
+    }
 }
 
 /// The field's default, or else null, or else empty text: the first that the schema takes in an otherwise valid value.
@@ -153,11 +173,11 @@ fn if_empty(schema: &Schema, template: &[(String, Value)], name: &str) -> Option
 impl Column {
     /// What does not fit the type stays text, for the schema to refuse.
     fn value(&self, cell: &str) -> Option<Value> {
-        let cell = if self.is_text { cell } else { cell.trim() };
+        let cell = if self.cell == Cell::Text { cell } else { cell.trim() };
         let text = || Value::String(cell.to_owned());
         Some(match cell {
             "" => return self.if_empty.clone(),
-            _ if self.is_text => text(),
+            _ if self.cell == Cell::Text || self.cell == Cell::Time && cell.len() < TIMESTAMP_DIGITS_MIN => text(),
             "TRUE" | "True" => Value::Bool(true),
             "FALSE" | "False" => Value::Bool(false),
             _ => json::parse(cell).unwrap_or_else(|_| text()),
@@ -168,6 +188,8 @@ impl Column {
 /// Splits lines into cells.
 struct Cells {
     reader: Reader,
+    /// The delimiter, if a space follows it that belongs to no cell.
+    spaced: Option<String>,
     /// The cells of the row so far, and where each ends.
     text: Vec<u8>,
     ends: Vec<usize>,
@@ -175,8 +197,13 @@ struct Cells {
 }
 
 impl Cells {
-    fn new(delimiter: u8) -> Cells {
+    fn new(delimiter: u8, header: &str) -> Cells {
+        let (delimiter_text, mut names) = (
+            char::from(delimiter).to_string(),
+            header.split(char::from(delimiter)).skip(1).peekable(),
+        );
         Cells {
+            spaced: (names.peek().is_some() && names.all(|name| name.starts_with(' '))).then_some(delimiter_text),
             reader: ReaderBuilder::new().delimiter(delimiter).build(),
             text: Vec::new(),
             ends: Vec::new(),
@@ -193,6 +220,15 @@ impl Cells {
                 return Ok(None);
             }
         }
+        let unspaced = self.spaced.as_ref().map(|delimiter| {
+            let pieces = (usize::from(self.is_within_row)..).zip(line.split('"'));
+            let pieces = pieces.map(|(quotes, piece)| match quotes % 2 {
+                0 => piece.replace(&format!("{delimiter} "), delimiter),
+                _ => piece.to_owned(),
+            });
+            Vec::from_iter(pieces).join("\"")
+        });
+        let line = unspaced.as_deref().unwrap_or(line);
         for input in [line.as_bytes(), b"\n"].into_iter().filter(|input| !input.is_empty()) {
             let (filled, ended) = (self.text.len(), self.ends.len());
             // With this much room the reader takes all of the input.

@@ -1,7 +1,7 @@
 //! Lines to records, without a registry. `tests/clients/test_produce.py` has the cases with one.
 
 use dohle_protocol::record::Header;
-use dohle_schema::{Schema, SchemaType, Strictness};
+use dohle_schema::{JsonStyle, Schema, SchemaType, Strictness};
 use futures_util::FutureExt;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -116,6 +116,7 @@ fn a_table_reads_the_same_whoever_saved_it() {
     for input in [
         "id,name\n007,\"Kim, \"\"J\"\"\"\n",
         "\"id\";\"name\"\n007;\"Kim, \"\"J\"\"\"\n;\n",
+        "id, name\n007, \"Kim, \"\"J\"\"\"",
         "sep=|\nid|name\n\n007|Kim, \"J\"",
         "\n id\tname \t\n007\tKim, \"J\"\t\n",
     ] {
@@ -130,7 +131,7 @@ fn a_cell_gets_the_type_of_its_field() {
         {"name":"paid","type":["null","boolean"]},{"name":"note","type":["null","string"],"default":null}]}"#;
     let schema = Schema::parse(SchemaType::Avro, schema, &[], Strictness::New).unwrap();
     let mut rows = Rows::new(Some(Arc::new(schema)));
-    let objects = ["id,zip,paid,note", " 1 ,007,TRUE,1", "2,,,"].map(|line| rows.read(line).unwrap().unwrap_or_default());
+    let objects = ["ID,Zip,paid,note", " 1 ,007,TRUE,1", "2,,,"].map(|line| rows.read(line).unwrap().unwrap_or_default());
     assert_eq!(
         objects,
         [
@@ -139,6 +140,20 @@ fn a_cell_gets_the_type_of_its_field() {
             r#"{"id":2,"zip":"","paid":null}"#
         ]
     );
+}
+
+#[test]
+fn a_spreadsheets_count_of_days_is_no_date() {
+    let schema = r#"{"type":"record","name":"R","fields":[{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}}]}"#;
+    let schema = Arc::new(Schema::parse(SchemaType::Avro, schema, &[], Strictness::New).unwrap());
+    let mut rows = Rows::new(Some(schema.clone()));
+    let mut is_valid = |line| {
+        rows.read(line)
+            .unwrap()
+            .map(|json| schema.encode(&json, JsonStyle::Plain, None).is_ok())
+    };
+    let lines = ["at", "2027-01-05T18:00:00Z", "1799172000000", "46392", "1799172000"];
+    assert_eq!(lines.map(&mut is_valid), [None, Some(true), Some(true), Some(false), Some(false)]);
 }
 
 #[test]

@@ -97,7 +97,7 @@ struct Place {
     offset: i64,
 }
 
-/// Copies a tombstone to the other partitions that have its key, and responds with their number.
+/// Copies a tombstone to the other partitions that have its key, and responds with what it has found.
 pub(super) async fn spread(caller: Caller, body: RequestBody) -> RestResult {
     let place: Place = body.parse()?;
     let record = read_one(&caller, &place.topic, place.partition, place.offset).await?;
@@ -115,8 +115,8 @@ pub(super) async fn spread(caller: Caller, body: RequestBody) -> RestResult {
         ..ProducerRecord::new(topic.name, record.key, None)
     });
     let producer = caller.clients().producer().await?;
-    let copies = tombstones.spread(&producer).await;
-    Ok(json(&copies.map_err(|error| RestError::unavailable(error.to_string()))?))
+    let spread = tombstones.spread(&producer).await;
+    Ok(json(&spread.map_err(|error| RestError::unavailable(error.to_string()))?))
 }
 
 #[derive(Deserialize)]

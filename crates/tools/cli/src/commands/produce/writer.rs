@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use clap::ValueEnum;
-use dohle_client::cluster_metadata::Topic;
 use dohle_client::producer::partitioner::partition_for_key;
 use dohle_client::producer::{Delivery, ProduceError};
-use dohle_client::{ConsumerConfig, Producer, ProducerRecord, Properties};
+use dohle_client::{Producer, ProducerRecord};
 use dohle_records::scan::Origin;
-use dohle_records::tombstones::{Tombstones, is_unplaced_tombstone};
+use dohle_records::tombstones::{Spread, Tombstones, is_unplaced_tombstone};
 use tokio::time::Instant;
 
 use crate::limits::{DELIVERIES_PENDING_MAX, FAILED_LINES_SHOWN_MAX};
@@ -37,8 +36,7 @@ pub(super) struct Writer {
     /// The first few.
     failures: Vec<(u64, ProduceError)>,
     tombstones: Tombstones,
-    /// Tombstones that were written to further partitions.
-    extra_tombstones: usize,
+    spread: Spread,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,31 +48,24 @@ enum Transaction {
 }
 
 impl Writer {
-    pub(super) async fn begin(producer: Producer, topic: Topic, partitioner: Partitioner, is_atomic: bool) -> anyhow::Result<Writer> {
+    pub(super) async fn begin(producer: Producer, origin: Origin, partitioner: Partitioner, is_atomic: bool) -> anyhow::Result<Writer> {
         if is_atomic {
             producer.init_transactions().await.context("Unable to begin a transaction")?;
             producer.begin_transaction()?;
         }
-        let cluster = producer.cluster().clone();
-        let mut defaults = Properties::default();
-        defaults.set("bootstrap.servers", cluster.config().bootstrap_servers.join(","));
-        let config = ConsumerConfig {
-            client: cluster.config().clone(),
-            ..ConsumerConfig::from_properties(&defaults)?
-        };
         Ok(Writer {
             producer,
-            topic: topic.name.clone(),
+            topic: origin.topic.name.clone(),
             partitioner,
-            partitions: topic.partitions.len(),
-            tombstones: Tombstones::new(Origin { cluster, config, topic }),
+            partitions: origin.topic.partitions.len(),
+            tombstones: Tombstones::new(origin),
             transaction: is_atomic.then_some(Transaction::Open),
             pending: VecDeque::new(),
             sent: 0,
             last_line: 0,
             written: 0,
             failures: Vec::new(),
-            extra_tombstones: 0,
+            spread: Spread::default(),
         })
     }
 
@@ -87,7 +78,7 @@ impl Writer {
     }
 
     pub(super) async fn send(&mut self, line: u64, mut record: ProducerRecord) -> anyhow::Result<()> {
-        let is_tombstone = is_unplaced_tombstone(&record) && self.partitions > 1;
+        let is_tombstone = is_unplaced_tombstone(&record);
         if let (None, Some(key)) = (record.partition, &record.key) {
             record.partition = Some(match self.partitioner {
                 Partitioner::Murmur2 => partition_for_key(key, self.partitions),
@@ -143,10 +134,15 @@ impl Writer {
     }
 
     async fn spread_tombstones(&mut self) -> anyhow::Result<()> {
-        let spread = self.tombstones.spread(&self.producer).await;
-        self.extra_tombstones += spread.context(
-            "The deleted keys may remain in other partitions. Run the command again, or name each partition and use --keep partition",
-        )?;
+        let spread = match self.tombstones.spread(&self.producer).await {
+            // There is no other partition.
+            Err(_) if self.partitions == 1 => Spread::default(),
+            spread => spread.context(
+                "The deleted keys may remain in other partitions. Run the command again, or name each partition and use --keep partition",
+            )?,
+        };
+        self.spread.copies += spread.copies;
+        self.spread.unknown_keys += spread.unknown_keys;
         Ok(())
     }
 
@@ -195,9 +191,14 @@ impl Writer {
             _ if is_whole || self.sent == 0 => format!("Wrote {records} to {topic}."),
             _ => format!("Wrote {records} to {topic}, up to line {}.", self.last_line),
         });
-        if self.extra_tombstones > 0 && matches!(self.transaction, None | Some(Transaction::Committed)) {
-            let tombstones = counted(self.extra_tombstones as u64, "more tombstone");
-            lines.push(format!("Wrote {tombstones}, for keys that also lay in other partitions."));
+        if matches!(self.transaction, None | Some(Transaction::Committed)) {
+            let Spread { copies, unknown_keys } = self.spread;
+            let (tombstones, keys) = (
+                counted(copies as u64, "more tombstone"),
+                counted(unknown_keys as u64, "deleted key"),
+            );
+            lines.extend((copies > 0).then(|| format!("Wrote {tombstones}, for keys that also lay in other partitions.")));
+            lines.extend((unknown_keys > 0).then(|| format!("The topic had no value for {keys}.")));
         }
         lines
     }
