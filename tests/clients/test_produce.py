@@ -145,7 +145,9 @@ def test_an_edit_or_another_meaning_of_the_id_is_encoded_again(nodes: list[Regis
     assert new_id > last
     write(target.address, topic, flags, line + edited)
     copies = stored(target.address, topic)
-    assert [(copy.value()[:5], target.deserialize(format, topic, copy.value())) for copy in copies] == [(framed(new_id, b""), u) for u in both]
+    assert [(copy.value()[:5], target.deserialize(format, topic, copy.value())) for copy in copies] == [
+        (framed(new_id, b""), u) for u in both
+    ]
 
 
 def test_a_record_of_a_schema_that_the_destination_lacks_gets_its_latest(nodes: list[RegistryNode], topic: str) -> None:

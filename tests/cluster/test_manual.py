@@ -562,7 +562,8 @@ def records(page: Page, site: Site) -> None:
         one.run(f"dohle topics --create --topic {topic}\ndohle schemas register --subject {topic}-value --file payment.avsc")
     one.run("""echo '{"currency":"?"}' | dohle produce payments.dead""")
     one.run(page["jq -c"])
-    assert json.loads(one.run("dohle consume payments --format jsonl")).keys() == json.loads(page["value_bytes"]).keys()
+    (shown,) = (block.text for block in blocks_of("docs/operating/records.md") if block.language == "json")
+    assert json.loads(one.run("dohle consume payments --format jsonl")).keys() == json.loads(shown).keys()
     assert one.run("dohle consume payments") == '{"currency":"EUR"}\n'
 
     one.run(page['"value":null'])

@@ -20,6 +20,7 @@ use self::csv::Rows;
 use self::encoder::{Encoder, Field};
 use self::line::Line;
 use crate::decoding::Part;
+use crate::limits::FIELD_NAMES_SHOWN_MAX;
 
 /// What the lines are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -170,7 +171,10 @@ impl Importer {
         let Some(path) = &self.options.key_field else { return Ok(None) };
         let document = Document::parse(json, usize::MAX).map_err(|error| format!("a key needs a value in JSON: {error}"))?;
         let field = field_at(document.root(), path).filter(|field| field.kind != Kind::Null && !field.text().is_empty());
-        let field = field.ok_or_else(|| format!("the key's field {path:?} is missing or empty"))?;
+        let field = field.ok_or_else(|| {
+            let names = Vec::from_iter(document.root().members().take(FIELD_NAMES_SHOWN_MAX).map(|(name, _)| name.text()));
+            format!("the key's field {path:?} is missing or empty; the value has the fields {names:?}")
+        })?;
         self.keys.encode(Field::Untyped(field.to_json()), &mut Vec::new()).await
     }
 }

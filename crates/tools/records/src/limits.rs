@@ -36,3 +36,6 @@ pub const TOMBSTONE_BYTES_MAX: usize = 128 * 1024 * 1024;
 pub const SAMPLE_OFFSETS: i64 = 4;
 pub const SAMPLE_PARTITIONS: usize = 3;
 pub const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The fields that an error lists if the key's field is not among them.
+pub const FIELD_NAMES_SHOWN_MAX: usize = 10;
