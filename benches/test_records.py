@@ -47,13 +47,13 @@ def test_beside_kcat(node: Dohle, page: Page, tmp_path: pathlib.Path, partitions
     written: dict[str, list[Any]] = {"dohle": [], "kcat": []}
     read: dict[str, list[Any]] = {"dohle": [], "kcat": []}
     for turn in range(ROUNDS):
-        for writer in written:
+        for writer, reports in written.items():
             topic = f"{writer}-{turn}"
             dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", topic, "--partitions", str(partitions))
             # A repeated attempt would write the lines twice.
-            written[writer].append(measured(node, functools.partial(timed, commands(writer, topic)[0], output), attempts=1))
-        for reader in read:
-            read[reader].append(measured(node, functools.partial(timed, commands(reader, f"kcat-{turn}")[1], output)))
+            reports.append(measured(node, functools.partial(timed, commands(writer, topic)[0], output), attempts=1))
+        for reader, reports in read.items():
+            reports.append(measured(node, functools.partial(timed, commands(reader, f"kcat-{turn}")[1], output)))
             assert output.stat().st_size == lines.stat().st_size
         for writer in written:
             dohle("topics", "--bootstrap-server", node.address, "--delete", "--topic", f"{writer}-{turn}")

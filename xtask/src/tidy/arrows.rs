@@ -556,6 +556,7 @@ pub(super) const ALLOWED: &[(&str, &[&str])] = &[
             "dohle-keeper",
             "dohle-metadata",
             "dohle-protocol",
+            "dohle-records",
             "dohle-regex",
             "dohle-schema",
             "dohle-service",

@@ -45,6 +45,7 @@ targets! {
     old_messages,
     open_log_files,
     protobuf,
+    record_lines,
     registry_records,
     request_decode,
     schemas,

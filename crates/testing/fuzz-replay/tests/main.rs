@@ -42,6 +42,7 @@ targets! {
     old_messages: 5_000,
     open_log_files: 1_000,
     protobuf: 5_000,
+    record_lines: 1000,
     registry_records: 200,
     request_decode: 5_000,
     schemas: 1_000,
