@@ -386,6 +386,8 @@ def erasure(page: Page, site: Site) -> None:
     prompt = ("log.cleaner.backoff.ms=100", "log.retention.check.interval.ms=100", "log.segment.delete.delay.ms=100")
     start_node(site, "log.dirs=/var/lib/dohle", f"log.journal.bytes={SMALL_JOURNAL_BYTES}", *prompt)
     one.run("dohle topics --bootstrap-server $B --create --topic customers --config cleanup.policy=compact")
+    # This topic has its deadline from the start.
+    one.run("dohle topics --bootstrap-server $B --create --topic quiet --config cleanup.policy=compact --config max.compaction.lag.ms=1000")
     producer = Producer({"bootstrap.servers": site.variables["B"], **QUIET})
 
     def files_with(text: str) -> set[str]:
@@ -397,9 +399,14 @@ def erasure(page: Page, site: Site) -> None:
         return producer.flush(TIMEOUT_S) == 0 and JOURNAL in files_with(secret)
 
     poll("the value is in the journal", is_journaled, TIMEOUT_S, ignoring=(FileNotFoundError,))
+    for value in (secret, None):
+        producer.produce("quiet", value, "alice")
+    assert producer.flush(TIMEOUT_S) == 0
     one.run(page["dohle produce"].replace("=3600000", "=1000"))
     poll("the value is in no file", lambda: not files_with(secret), TIMEOUT_S, ignoring=(FileNotFoundError,))
-    one.run("dohle console-consumer --bootstrap-server $B --topic customers --partition 0 --offset earliest --max-messages 1", expect="bob@")
+    one.run(
+        "dohle console-consumer --bootstrap-server $B --topic customers --partition 0 --offset earliest --max-messages 1", expect="bob@"
+    )
 
 
 @scenario("docs/operating/audit-log.md")

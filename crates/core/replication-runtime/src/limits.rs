@@ -78,6 +78,9 @@ pub(crate) const READABLE_BYTES_AFTER_MARKER: u64 = i32::MAX as u64;
 /// Deleted records are erased from a journal this long after the first deletion. Later ones share that erasure, which bounds its cost.
 pub(crate) const JOURNAL_ERASE_DELAY: Duration = Duration::from_secs(10);
 
+/// The shortest time between two checks of a log that has a deadline for compaction, but cannot be compacted now.
+pub(crate) const CLEANER_OBSTACLE_RECHECK: Duration = Duration::from_secs(5);
+
 /// The log cleaner rechecks a log after this long at the latest, even if its deadline is later.
 pub(crate) const CLEANER_RECHECK_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 

@@ -718,6 +718,10 @@ impl ReplicaTable {
         let replication = assignment.settings.replication;
         let replica = LocalReplica::new(log, directory, services, replication, high_watermark);
         self.services.producer_budget.admit_loaded(&replica);
+        if replica.has_compaction_deadline() {
+            // A quiet log rolls no segment, which would otherwise be the first thing to bring it to the cleaner.
+            self.services.cleaner.add(Arc::downgrade(&replica));
+        }
         Ok(replica)
     }
 

@@ -105,6 +105,7 @@ fn every_kind_of_deletion_erases_live_and_freed_frames() {
 
 #[test]
 fn a_power_cut_at_any_point_of_an_erasure_loses_nothing_and_the_next_start_erases() {
+    let mut operations = Vec::new();
     for earlier_frames in [0, 3, 13, 15, 20] {
         for cut_after in 0.. {
             let subject = Subject::new(earlier_frames);
@@ -117,11 +118,14 @@ fn a_power_cut_at_any_point_of_an_erasure_loses_nothing_and_the_next_start_erase
                 assert_eq!(disk.len(Path::new(JOURNAL)).unwrap(), None);
             }
             if !subject.directory.dir.disk().is_offline() {
-                assert!(cut_after >= 3 && !has_secret(&subject.directory.disk.crash(0)));
+                assert!(!has_secret(&subject.directory.disk.crash(0)), "{earlier_frames}, {cut_after}");
+                operations.push(cut_after);
                 break;
             }
         }
     }
+    assert_eq!(operations[0], 4, "a segment, two headers, and the zeros: {operations:?}");
+    assert!(!operations.contains(&0));
 }
 
 #[test]

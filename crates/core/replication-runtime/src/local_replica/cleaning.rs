@@ -32,6 +32,12 @@ impl LocalReplica {
         dirtiness
     }
 
+    /// Whether `max.compaction.lag.ms` limits how long records stay uncompacted in the local log.
+    pub(crate) fn has_compaction_deadline(&self) -> bool {
+        let config = self.config.load();
+        config.compact && !config.tiered && config.max_compaction_lag_ms < i64::MAX
+    }
+
     /// Rolls the active segment if `max.compaction.lag.ms` requires that. Returns when to call this again, if the lag is limited. Blocks.
     pub(crate) fn roll_if_overdue(self: &Arc<LocalReplica>, now_ms: i64, backoff: Duration) -> Option<Duration> {
         let idle_ms = i64::try_from(backoff.as_millis()).unwrap_or(i64::MAX);

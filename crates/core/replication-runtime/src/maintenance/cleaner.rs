@@ -210,6 +210,8 @@ impl Cleaner {
 fn check(replica: &Arc<LocalReplica>, now_ms: i64, backoff: Duration) -> Next {
     match replica.dirtiness(now_ms) {
         Some((dirtiness, config)) => next_for(&dirtiness, &config, replica.roll_if_overdue(now_ms, backoff), backoff),
+        // Not every obstacle ends with a notice, and a deadline must not be forgotten.
+        None if replica.has_compaction_deadline() => Next::Recheck(backoff.max(limits::CLEANER_OBSTACLE_RECHECK)),
         None => Next::Idle,
     }
 }
