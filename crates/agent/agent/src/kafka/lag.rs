@@ -75,15 +75,18 @@ impl Lag {
     }
 
     /// After each poll, with the records that it gave.
-    pub(crate) fn note(&mut self, consumer: &Consumer, polled: &[ConsumerRecord], end: impl Fn(&TopicPartition) -> Option<i64>) {
+    pub(crate) fn read(&mut self, polled: &[ConsumerRecord]) {
         for (partition, records) in super::runs(polled) {
             for run in records.chunk_by(|one, next| one.leader_epoch == next.leader_epoch && one.offset < next.offset) {
                 let (first, end, epoch) = (run[0].offset, run[run.len() - 1].offset + 1, run[0].leader_epoch);
                 self.undelivered.read(&partition, Run { first, end, epoch });
             }
         }
-        let owned = consumer.assignment();
-        self.undelivered.0.retain(|partition, _| owned.contains(partition));
+    }
+
+    /// `owned` is the consumer's assignment, which is sorted.
+    pub(crate) fn show(&mut self, consumer: &Consumer, owned: &[TopicPartition], end: impl Fn(&TopicPartition) -> Option<i64>) {
+        self.undelivered.0.retain(|partition, _| owned.binary_search(partition).is_ok());
         let lag = |partition: &TopicPartition| {
             let (first, end) = (self.first_undelivered(consumer, partition)?.0, end(partition)?);
             let [at, end] = [first, end.max(first)].map(|offset| offset.max(0) as u64);

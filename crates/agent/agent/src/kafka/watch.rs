@@ -24,6 +24,9 @@ use crate::positions::Positions;
 /// A broker that has just started may not know a topic yet. One that is missing for this long is deleted.
 const MISSING_MAX: Duration = Duration::from_secs(5);
 
+/// While polls return records that were fetched earlier, all partitions are checked only so often.
+const FULL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// What outlives a consumer.
 #[derive(Clone)]
 pub(crate) struct Watched {
@@ -50,6 +53,7 @@ pub(crate) struct Watch {
     committed: BTreeMap<TopicPartition, i64>,
     committing: Option<PendingCommit>,
     marker: Option<Marker>,
+    last_full_check: Instant,
 }
 
 /// What a poll has found.
@@ -98,6 +102,7 @@ impl Watch {
             committed: BTreeMap::new(),
             committing: None,
             marker: None,
+            last_full_check: Instant::now(),
         }
     }
 
@@ -118,6 +123,14 @@ impl Watch {
     pub(crate) fn note(&mut self, consumer: &mut Consumer, polled: &[ConsumerRecord]) -> NotedLosses {
         let mut noted = NotedLosses::default();
         let gaps = std::mem::take(&mut *self.gaps.0.lock());
+        let partitions = Vec::from_iter(super::runs(polled).map(|(partition, _)| partition));
+        let is_routine = gaps.is_empty() && !polled.is_empty() && partitions.iter().all(|partition| self.unread.0.contains_key(partition));
+        if is_routine && consumer.prefetched_bytes() > 0 && self.last_full_check.elapsed() < FULL_CHECK_INTERVAL {
+            self.follow_positions(consumer, &partitions);
+            self.lag.read(polled);
+            return noted;
+        }
+        self.last_full_check = Instant::now();
         for gap in gaps {
             match gap {
                 Gap::OutOfRange { partition, from, to } => {
@@ -150,7 +163,8 @@ impl Watch {
             self.probe.start(consumer.cluster(), self.unread.0.keys().cloned());
         }
         let end = |partition: &TopicPartition| self.unread.0.get(partition).map(|known| known.end);
-        self.lag.note(consumer, polled, end);
+        self.lag.read(polled);
+        self.lag.show(consumer, &owned, end);
         self.commit_positions(consumer, &owned);
         noted
     }
