@@ -48,7 +48,7 @@ struct ProduceArgs {
     key: Option<String>,
     /// What to keep of exported records, beside key, value and headers
     #[arg(long, value_name = "WHAT,...", value_delimiter = ',')]
-    keep: Vec<Kept>,
+    keep: Vec<Retained>,
     /// How a key chooses its partition
     #[arg(long, value_name = "HASH", default_value = "murmur2")]
     partitioner: Partitioner,
@@ -75,7 +75,7 @@ enum Format {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Kept {
+enum Retained {
     Partition,
     Time,
 }
@@ -185,8 +185,8 @@ impl ProduceArgs {
         Ok(import::Options {
             format,
             key_field: self.key.clone(),
-            keeps_partition: self.keep.contains(&Kept::Partition),
-            keeps_time: self.keep.contains(&Kept::Time),
+            keeps_partition: self.keep.contains(&Retained::Partition),
+            keeps_time: self.keep.contains(&Retained::Time),
         })
     }
 
@@ -212,8 +212,8 @@ impl ProduceArgs {
         // The topic decides what is too large.
         properties.set_default("max.request.size", "67108864");
         // An id from a file may be an application's, whose producer it would fence.
-        let given = self.command_property.iter().any(|pair| pair.starts_with("transactional.id="));
-        match (self.atomic, given) {
+        let has_id = self.command_property.iter().any(|pair| pair.starts_with("transactional.id="));
+        match (self.atomic, has_id) {
             (true, true) => {}
             (true, false) => properties.set("transactional.id", format!("dohle-produce-{}", uuid::Uuid::new_v4())),
             (false, true) => return usage("transactional.id needs --atomic"),
