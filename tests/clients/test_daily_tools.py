@@ -36,7 +36,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RegistryNode]:
         producer.produce("old", "second")
         producer.produce("olive", "x" * 50_000)
         assert producer.flush(WAIT_S) == 0
-        commit(node.address, GROUP, "old", 0)
+        commit(node.address, GROUP, "old", 1)
         yield node
     finally:
         node.kill()
@@ -79,6 +79,7 @@ def test_a_profile_covers_the_registry_and_the_tables(node: RegistryNode) -> Non
 
 
 def test_a_profile_covers_the_keeper_and_the_source_of_a_mirror(profile: Path, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    assert "There is no profile typo" in dohle("prove", "--profile", "typo", check=False).stderr
     assert "names no keeper" in dohle("zookeeper", "shell", "ls", "/", check=False).stderr
     keeper, target = Ensemble(tmp_path / "keeper"), Node(tmp_path / "target")
     request.addfinalizer(keeper.kill)

@@ -1,11 +1,12 @@
 """A started backup has the id of its cluster, and can still be a source. The cluster itself cannot, at any address."""
 
+import json
 import shutil
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 
-from harness.mirror import Mirror, create_topic, read, send
+from harness.mirror import Mirror, commit, create_topic, read, send
 from harness.node import Node, dohle
 from harness.relay import Relay
 
@@ -17,6 +18,7 @@ def test_a_topic_comes_back_from_a_backup_but_not_from_the_cluster_itself(start:
     server = ("--bootstrap-server", node.address)
     create_topic(node.address, "orders")
     send(node.address, "orders", "a b")
+    commit(node.address, "billing", "orders", 1)
     permission = ("--allow-principal", "User:gone", "--operation", "Read", "--topic", "orders")
     dohle("acls", *server, "--add", *permission)
     node.stop()
@@ -40,3 +42,5 @@ def test_a_topic_comes_back_from_a_backup_but_not_from_the_cluster_itself(start:
     send(node.address, "orders", "c")
     assert (read(node.address, "orders"), read(backup.address, "orders")) == ("a b c", "a b")
     assert "User:gone" not in dohle("acls", *server, "--list").stdout
+    (position,) = json.loads(dohle("consumer-groups", *server, "--describe", "--group", "billing", "--format", "json").stdout)
+    assert position["offset"] == 1

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use anyhow::{Context, ensure};
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 use dohle_client::Properties;
@@ -70,9 +71,16 @@ pub(crate) fn complete(command: &Command, arguments: &[OsString]) -> anyhow::Res
         "Only one of {FLAG} and --zookeeper can be given."
     );
     let mut command = command.clone();
-    // The tool reports the error, or prints its help.
-    let Ok(matches) = matches_of(&mut command, &arguments) else {
-        return Ok(arguments);
+    let lacks_arguments = [
+        ErrorKind::MissingRequiredArgument,
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand,
+    ];
+    let matches = match matches_of(&mut command, &arguments) {
+        Ok(matches) => matches,
+        // `prove` disturbs a cluster, so it has no default server, and takes only a profile that is named.
+        Err(error) if named.is_some() && has_server_flag(&command) && lacks_arguments.contains(&error.kind()) => ArgMatches::default(),
+        // The tool reports the error, or prints its help.
+        Err(_) => return Ok(arguments),
     };
     let only_registry = !connects(&command);
     let has_server = match only_registry {

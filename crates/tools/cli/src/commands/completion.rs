@@ -59,7 +59,7 @@ fn script(shell: Shell) -> anyhow::Result<String> {
     let script = String::from_utf8(script)?;
     Ok(match shell {
         Shell::Bash => script + include_str!("completion/names.bash"),
-        Shell::Fish => script + include_str!("completion/names.fish"),
+        Shell::Fish => script + &include_str!("completion/names.fish").replace("NAMING_FLAGS", &names::naming_flags()),
         // The script's last lines call or register `_dohle`.
         Shell::Zsh => script.replacen(
             "\n_dohle() {",

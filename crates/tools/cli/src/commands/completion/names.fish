@@ -8,3 +8,6 @@ function __fish_dohle_find_names
 end
 
 complete -c dohle -n __fish_dohle_find_names -f -a '$__fish_dohle_names'
+for flag in NAMING_FLAGS
+    complete -c dohle -n __fish_dohle_find_names -l (string sub -s 3 -- $flag) -x -a '(string replace -r -- "^--[a-z-]+=" "" $__fish_dohle_names)'
+end

@@ -2,7 +2,12 @@
 
 use std::ffi::OsString;
 
+use anyhow::Context;
 use clap::{Command, CommandFactory, Parser};
+use dohle_service::{host_port, system};
+use dohle_text::setting;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 
 use crate::connect::{ServerArgs, block_on};
 use crate::limits::COMPLETION_TIMEOUT;
@@ -20,6 +25,11 @@ enum Kind {
 const TOPIC_FLAGS: &str = "--topic --topics --topic-list --exclude-topics --input-topic --input-topics --intermediate-topics \
     --internal-topics --delete-internal-topic";
 const GROUP_FLAGS: &str = "--group --groups --group-id --exclude-groups --application-id";
+
+/// All flags whose values may be names, with blanks between them.
+pub(super) fn naming_flags() -> String {
+    format!("{TOPIC_FLAGS} {GROUP_FLAGS} --profile --source --entity-name")
+}
 
 /// The flags of the typed line that choose the cluster.
 #[derive(Debug, Parser)]
@@ -114,6 +124,10 @@ fn list(kind: Kind, words: &[&str]) -> anyhow::Result<Vec<String>> {
     let arguments = profiles::complete(&Connection::command(), &Vec::from_iter(flags))?;
     let server = Connection::try_parse_from(arguments)?.server;
     let names = async {
+        // The client would wait for a cluster that is down.
+        let addresses = setting::list(&server.bootstrap_server).filter_map(|it| host_port::split(it.rsplit("://").next()?));
+        let mut attempts = FuturesUnordered::from_iter(addresses.map(system::connect));
+        while attempts.next().await.context("no server accepts connections")?.is_err() {}
         let admin = server.admin().await?;
         anyhow::Ok(match kind {
             Kind::Group => Vec::from_iter(admin.list_groups(&[], &[]).await?.into_iter().map(|group| group.id)),
@@ -136,6 +150,8 @@ mod tests {
             ("explain --profile a group", Some(Kind::Group)),
             ("explain group --timeout", None),
             ("explain topic t", None),
+            ("consume --last 3", Some(Kind::Topic)),
+            ("produce t", None),
             ("profile use", Some(Kind::Profile)),
             ("profile create", None),
             ("mirror create m --source", Some(Kind::Profile)),
