@@ -335,16 +335,16 @@ async fn check(registry: &RegistryClient, args: &SchemaArgs, version: Option<&st
     messages.extend(response["messages"].as_array().into_iter().flatten().filter_map(Value::as_str));
     let report = match format {
         Format::Json => {
-            let verdict = json!({"subject": args.subject, "compatible": is_compatible, "compared": is_compared, "messages": messages});
-            format!("{verdict}\n")
+            let outcome = json!({"subject": args.subject, "compatible": is_compatible, "compared": is_compared, "messages": messages});
+            format!("{outcome}\n")
         }
         Format::Table => {
-            let verdict = format!(
+            let outcome = format!(
                 "The schema is {}compatible with {}.\n",
                 if is_compatible { "" } else { "not " },
                 args.subject
             );
-            messages.iter().fold(verdict, |text, message| text + "  " + message + "\n")
+            messages.iter().fold(outcome, |text, message| text + "  " + message + "\n")
         }
     };
     // A closed pipe must not turn the verdict into success.

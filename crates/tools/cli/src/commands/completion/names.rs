@@ -79,7 +79,7 @@ fn kind_behind(words: &[&str]) -> Option<Kind> {
     match (tool, positionals(&command, &words[1..])?.as_slice()) {
         ("profile", ["use" | "delete"]) => Some(Kind::Profile),
         ("explain", [name]) => of_type(name),
-        (_, given) => of_type(command.get_positionals().nth(given.len())?.get_id().as_str()),
+        (_, provided) => of_type(command.get_positionals().nth(provided.len())?.get_id().as_str()),
     }
 }
 
