@@ -13,8 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewPartitions
+from confluent_kafka import Producer
 
 from harness.console import FOR_EVER, create, produce
 from harness.formats import USER, WAIT_S, RegistryNode
@@ -150,13 +149,13 @@ def fill_beyond_buffers(address: str, topic: str) -> None:
 @pytest.mark.parametrize(("event", "cause"), [("deleted", "deleted before they were read"), ("recreated", "created again")])
 def test_a_deletion_that_overtakes_the_read_is_named(address: str, topic: str, event: str, cause: str) -> None:
     fill_beyond_buffers(address, topic)
-    admin = AdminClient({"bootstrap.servers": address})
     with running(address, topic) as process:
         process.stdout.readline()
         if event == "deleted":
-            admin.delete_records([TopicPartition(topic, 0, 99)]).popitem()[1].result()
+            plan = json.dumps({"version": 1, "partitions": [{"topic": topic, "partition": 0, "offset": 99}]})
+            dohle("delete-records", "--bootstrap-server", address, "--offset-json-file", "/dev/stdin", stdin=plan)
         else:
-            admin.delete_topics([topic])[topic].result()
+            dohle("topics", "--bootstrap-server", address, "--delete", "--topic", topic)
             create(address, topic)
             produce(address, topic, [{"value": "new"}] * 101)
         lines, errors = process.stdout.read().splitlines(), process.stderr.read()
@@ -181,7 +180,7 @@ def test_following_finds_added_partitions_and_ends_with_a_signal_or_its_pipe(add
     fill(address, topic, 1, [(0, 1, None, "old"), (0, 2, None, "last")])
     with running(address, topic, "--follow", "--last", "1") as process:
         assert process.stdout.readline() == "last\n"
-        AdminClient({"bootstrap.servers": address}).create_partitions([NewPartitions(topic, 2)])[topic].result()
+        dohle("topics", "--bootstrap-server", address, "--alter", "--topic", topic, "--partitions", "2")
         for partition in range(2):
             produce(address, topic, [{"value": f"new {partition}", "partition": partition}])
             assert process.stdout.readline() == f"new {partition}\n"
