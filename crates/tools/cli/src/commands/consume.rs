@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::bail;
+use anyhow::{anyhow, bail};
 use clap::{Parser, ValueEnum};
 use dohle_client::config::IsolationLevel;
 use dohle_client::{Cluster, ConsumerConfig};
@@ -93,7 +93,9 @@ fn parse_bound(text: &str) -> anyhow::Result<Bound> {
     match text.trim().parse() {
         Ok(offset @ 0..) => Ok(Bound::Offset(offset)),
         Ok(_) => bail!("an offset cannot be negative. For the newest records use --last, and for a time add a unit, as in -1h"),
-        Err(_) => parse_time_ms(text).map(Bound::Time),
+        Err(_) => parse_time_ms(text)
+            .map(Bound::Time)
+            .map_err(|error| anyhow!("{error}. Here a plain integer is an offset, not a time")),
     }
 }
 
