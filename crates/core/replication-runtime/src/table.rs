@@ -282,6 +282,7 @@ impl ReplicaTable {
             }
         }
         self.claim_directories(&version.image);
+        self.prefer_trusted_copies(&version.image);
         self.record_adopted_logs(assignments);
         self.remember_first_use(assignments, version);
         self.warn_of_never_created(assignments);

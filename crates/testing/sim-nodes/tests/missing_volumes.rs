@@ -77,6 +77,33 @@ fn a_volume_that_returns_stands_in_for_the_disk_of_the_last_in_sync_replica() {
 }
 
 #[test]
+fn a_volume_that_returns_does_not_replace_an_equal_log_that_was_in_sync_without_it() {
+    simulate(|| {
+        let cluster = Cluster::builder(3).controllers(1).brokers(2).log_dirs(2).start();
+        let partition = cluster.topic("t").on(&[2, 3]).set("min.insync.replicas", "2").create();
+        let move_log = |dir: usize| {
+            let path = cluster.log_dirs(3)[dir].clone();
+            let moves = [(partition.name(), path.clone())].into();
+            block_on(cluster.admin().alter_replica_log_dirs(3, &moves)).unwrap();
+            wait_until("the log has moved", || partition.files(3, ".log")[0].starts_with(&path));
+        };
+        move_log(1);
+        partition.write(0..10);
+        cluster.stop(3);
+        cluster.unmount(3, 1);
+        cluster.restart(3);
+        partition.wait_for_isr(&[2, 3]);
+        move_log(0);
+
+        [3, 2].into_iter().for_each(|id| cluster.crash(id));
+        cluster.mount(3, 1);
+        (0..2).for_each(|dir| cluster.unmount(2, dir));
+        cluster.restart_all();
+        assert_has_all(&partition, &[2, 3], 10);
+    });
+}
+
+#[test]
 fn a_sole_replica_leads_again_after_a_start_at_which_its_disk_had_failed() {
     simulate(|| {
         let cluster = Cluster::builder(2).controllers(1).brokers(1).log_dirs(2).start();

@@ -386,6 +386,13 @@ impl PartitionImage {
         in_sync.is_some_and(|it| is_copy(it.broker_epoch) || broker.directories.was_absent(directory, it.broker_epoch))
     }
 
+    /// Whether an election would take a log in this directory for the one with which the broker was last in sync.
+    pub fn trusts_log_in(&self, broker: &BrokerImage, directory: Uuid, stored_epoch: i64) -> bool {
+        let known = self.last_in_sync_or_hidden(broker.id);
+        known.is_some_and(|it| it.hidden_in.is_empty() || it.hidden_in.contains(&directory))
+            && !self.is_outdated_in(broker, directory, stored_epoch)
+    }
+
     /// The replicas that remain when the reassignment completes.
     pub fn target_replicas(&self) -> impl Iterator<Item = BrokerId> {
         self.replicas.iter().copied().filter(|id| !self.removing_replicas.contains(id))

@@ -4,6 +4,7 @@
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
+use dohle_metadata::image::ClusterImage;
 use dohle_protocol::id::PartitionIndex;
 use dohle_service::clock;
 use dohle_storage::{Disk, LogIdentity, PartitionLog, SyncError, manifest};
@@ -25,6 +26,23 @@ impl ReplicaTable {
                     entry.insert(copy);
                 }
                 Entry::Occupied(_) => copies.push(copy),
+            }
+        }
+    }
+
+    /// Of two equal logs, the one in `found` stays. That must be the one in the directory that an election trusts.
+    pub(super) fn prefer_trusted_copies(&self, image: &ClusterImage) {
+        let Some(me) = image.broker(self.services.me) else { return };
+        let is_trusted = |(log, directory): &LogOnDisk| {
+            let topic = image.topic(&log.identity.topic);
+            let partition = topic.and_then(|topic| topic.partitions.get(&log.identity.partition));
+            partition.is_some_and(|it| it.trusts_log_in(me, directory.id(), directory.broker_epoch()))
+        };
+        let mut found = self.found.lock();
+        for copy in self.copies.lock().iter_mut().filter(|copy| is_trusted(copy)) {
+            let first = found.get_mut(&(Arc::clone(&copy.0.identity.topic), copy.0.identity.partition));
+            if let Some(first) = first.filter(|first| !is_trusted(first)) {
+                std::mem::swap(first, copy);
             }
         }
     }
