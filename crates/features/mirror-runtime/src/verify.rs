@@ -8,7 +8,7 @@ use bytes::Bytes;
 use dohle_client_core::cluster_metadata::ClusterMetadata;
 use dohle_client_core::error::ClientError;
 use dohle_mirror::copy::Failure;
-use dohle_mirror::{Comparison, Difference, Doubts, Outcome, Outcomes, ReadBatch};
+use dohle_mirror::{Comparison, Difference, Outcome, Outcomes, ReadBatch, UncertainTransactions};
 use dohle_protocol::batch::{self, BatchError, BatchHeader};
 use dohle_protocol::id::{Offset, ProducerId};
 use dohle_protocol::messages::alter_mirror::MirrorPartition;
@@ -102,19 +102,25 @@ pub(crate) async fn check_for_lost_tombstones(link: &Link, partition: &Partition
 }
 
 /// Looks at the source for the batches of the transactions in doubt, which this log has below `end`.
-pub(crate) async fn clear_doubts(source: &Source, route: Route, partition: &Partition, end: Offset, doubts: &mut Doubts) -> Result<()> {
+pub(crate) async fn find_at_source(
+    source: &Source,
+    route: Route,
+    partition: &Partition,
+    end: Offset,
+    uncertain: &mut UncertainTransactions,
+) -> Result<()> {
     let stable_end = Offset::ZERO;
     let mut theirs = Reader {
         partition,
         side: Side::Source { source, route, stable_end },
-        next: doubts.first_offset().unwrap_or(end),
+        next: uncertain.first_offset().unwrap_or(end),
         end,
         batches: VecDeque::new(),
     };
-    while doubts.first_offset().is_some()
+    while uncertain.first_offset().is_some()
         && let Some(read) = theirs.peek().await?.and_then(|last| theirs.take(last))
     {
-        doubts.on_source_batch(&read.batch.header);
+        uncertain.on_source_batch(&read.batch.header);
     }
     Ok(())
 }

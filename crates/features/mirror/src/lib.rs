@@ -19,7 +19,7 @@ pub mod summary;
 
 pub use comparison::{Comparison, Difference};
 pub use findings::{Findings, FindingsError, Risk};
-pub use markers::{Doubts, OpenTransaction};
+pub use markers::{OpenTransaction, UncertainTransactions};
 pub use outcomes::{Outcome, Outcomes, ReadBatch};
 pub use progress::Progress;
 pub use selection::{Filter, FilterError, Selection};

@@ -21,7 +21,7 @@ pub struct OpenTransaction {
 
 /// The open transactions whose markers may be missing from a response.
 #[derive(Debug)]
-pub struct Doubts {
+pub struct UncertainTransactions {
     transactions: Vec<OpenTransaction>,
     /// The end of the copy.
     end: Offset,
@@ -29,9 +29,9 @@ pub struct Doubts {
     lost_below: Offset,
 }
 
-impl Doubts {
+impl UncertainTransactions {
     /// `pieces` continue the log, as in [`Append`](crate::copy::Append). A producer that appears in them before any free offset is not in doubt.
-    pub fn new(mut transactions: Vec<OpenTransaction>, pieces: &[(Offset, Bytes)], source_start: Offset) -> Doubts {
+    pub fn new(mut transactions: Vec<OpenTransaction>, pieces: &[(Offset, Bytes)], source_start: Offset) -> UncertainTransactions {
         let end = pieces.first().map_or(Offset::ZERO, |(end, _)| *end);
         let (mut next, mut has_hole, mut emptied) = (end, false, Vec::new());
         for batch in pieces.iter().flat_map(|(_, bytes)| batch::batches(bytes.clone())).flatten() {
@@ -46,14 +46,14 @@ impl Doubts {
         }
         transactions.retain(|_| has_hole);
         transactions.append(&mut emptied);
-        Doubts {
+        UncertainTransactions {
             transactions,
             end,
             lost_below: source_start,
         }
     }
 
-    /// The offset from which to show the source's batches to [`Doubts::on_source_batch`]. `None` if nothing is in doubt.
+    /// The offset from which to show the source's batches to [`UncertainTransactions::on_source_batch`]. `None` if nothing is in doubt.
     pub fn first_offset(&self) -> Option<Offset> {
         let first = self.transactions.iter().map(|it| it.first_offset).min()?;
         Some(first.max(self.lost_below))

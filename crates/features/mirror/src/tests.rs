@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::copy::{Failure, Position, Rejection, on_last_batch, on_out_of_range, on_records, position_after};
 use crate::promotion::{Obstacles, Offsets};
 use crate::summary::Summary;
-use crate::{Comparison, Difference, Doubts, FetchSession, OpenTransaction, Outcome, Outcomes, Progress};
+use crate::{Comparison, Difference, FetchSession, OpenTransaction, Outcome, Outcomes, Progress, UncertainTransactions};
 
 const AT_10: Position = Position {
     start: Offset(0),
@@ -175,11 +175,11 @@ fn an_open_transaction_is_aborted_only_if_the_source_has_compacted_it_away_and_m
             first_offset: Offset(5),
         });
         let mut pieces = on_records(AT_10, &response(&[&bytes_of(fetched)])).unwrap().pieces;
-        let mut doubts = Doubts::new(open.into(), &pieces, Offset(source_start));
+        let mut uncertain = UncertainTransactions::new(open.into(), &pieces, Offset(source_start));
         for batch in [copied, fetched].into_iter().flat_map(transactional_batches) {
-            doubts.on_source_batch(&batch.header);
+            uncertain.on_source_batch(&batch.header);
         }
-        let appended = doubts.abort(&mut pieces);
+        let appended = uncertain.abort(&mut pieces);
         let appended = appended.map(|_| Vec::from_iter(pieces.iter().flat_map(|(_, bytes)| bytes.to_vec())));
         assert_eq!(appended, expected.map(bytes_of), "{copied} | {fetched}");
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use bytes::Bytes;
 use dohle_mirror::copy::{self, Position, Rejection};
-use dohle_mirror::{Doubts, FetchSession};
+use dohle_mirror::{FetchSession, UncertainTransactions};
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::messages::fetch::{FetchPartition, PartitionData};
@@ -166,11 +166,11 @@ impl Fetched {
         let Some(at_risk) = partition.admit_gap() else {
             return Err(retry("the source has compacted records that were not copied yet"));
         };
-        let mut doubts = Doubts::new(at_risk, pieces, source_start);
+        let mut uncertain = UncertainTransactions::new(at_risk, pieces, source_start);
         let source = link.source().await.map_err(retry)?;
-        let cleared = verify::clear_doubts(source, self.lease.route, partition, end, &mut doubts).await;
+        let cleared = verify::find_at_source(source, self.lease.route, partition, end, &mut uncertain).await;
         cleared.map_err(retry)?;
-        let count = doubts.abort(pieces).map_err(Rejection::Fail)?;
+        let count = uncertain.abort(pieces).map_err(Rejection::Fail)?;
         if count > 0 {
             let mirror = &partition.topic.mirror;
             tracing::info!("mirror {mirror}: {partition} aborts open transactions that the source has compacted away: {count}");
