@@ -101,8 +101,8 @@ pub(crate) async fn check_for_lost_tombstones(link: &Link, partition: &Partition
     Ok(())
 }
 
-/// Looks at the source for the batches of the transactions in doubt, which this log has below `end`.
-pub(crate) async fn find_at_source(
+/// Looks at the source for the batches of the uncertain transactions, which this log has below `end`.
+pub(crate) async fn find_uncertain_batches(
     source: &Source,
     route: Route,
     partition: &Partition,

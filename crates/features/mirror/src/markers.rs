@@ -1,7 +1,7 @@
 //! Ends the open transactions of a copy whose markers may have expired at the source. Otherwise the producer's next marker could commit
 //! records that were aborted.
 //!
-//! Compaction keeps a marker while its transaction has a batch, and for `delete.retention.ms` after that. So a transaction is in doubt only
+//! Compaction keeps a marker while its transaction has a batch, and for `delete.retention.ms` after that. So a transaction is uncertain only
 //! if the source has none of its copied batches. Those were then aborted or superseded, and aborting them is right in both cases.
 
 use bytes::Bytes;
@@ -30,7 +30,7 @@ pub struct UncertainTransactions {
 }
 
 impl UncertainTransactions {
-    /// `pieces` continue the log, as in [`Append`](crate::copy::Append). A producer that appears in them before any free offset is not in doubt.
+    /// `pieces` continue the log, as in [`Append`](crate::copy::Append). A producer that appears in them before any free offset is not uncertain.
     pub fn new(mut transactions: Vec<OpenTransaction>, pieces: &[(Offset, Bytes)], source_start: Offset) -> UncertainTransactions {
         let end = pieces.first().map_or(Offset::ZERO, |(end, _)| *end);
         let (mut next, mut has_hole, mut emptied) = (end, false, Vec::new());
@@ -53,7 +53,7 @@ impl UncertainTransactions {
         }
     }
 
-    /// The offset from which to show the source's batches to [`UncertainTransactions::on_source_batch`]. `None` if nothing is in doubt.
+    /// The offset from which to show the source's batches to [`UncertainTransactions::on_source_batch`]. `None` if nothing is uncertain.
     pub fn first_offset(&self) -> Option<Offset> {
         let first = self.transactions.iter().map(|it| it.first_offset).min()?;
         Some(first.max(self.lost_below))
@@ -71,7 +71,7 @@ impl UncertainTransactions {
         self.transactions.retain(|it| !has_batch(it));
     }
 
-    /// Inserts a marker for each transaction that is still in doubt: in place of its emptied one, or else at the first free offsets.
+    /// Inserts a marker for each transaction that is still uncertain: in place of its emptied one, or else at the first free offsets.
     /// Returns how many.
     pub fn abort(mut self, pieces: &mut [(Offset, Bytes)]) -> Result<usize, Failure> {
         let (count, mut next) = (self.transactions.len(), self.end);

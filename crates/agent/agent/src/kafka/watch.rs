@@ -123,7 +123,7 @@ impl Watch {
     pub(crate) fn note(&mut self, consumer: &mut Consumer, polled: &[ConsumerRecord]) -> NotedLosses {
         let mut noted = NotedLosses::default();
         let gaps = std::mem::take(&mut *self.gaps.0.lock());
-        let partitions = Vec::from_iter(super::runs(polled).map(|(partition, _)| partition));
+        let partitions = Vec::from_iter(super::runs(polled).into_iter().map(|(partition, _)| partition));
         let is_routine = gaps.is_empty() && !polled.is_empty() && partitions.iter().all(|partition| self.unread.0.contains_key(partition));
         if is_routine && consumer.prefetched_bytes() > 0 && self.last_full_check.elapsed() < FULL_CHECK_INTERVAL {
             self.follow_positions(consumer, &partitions);

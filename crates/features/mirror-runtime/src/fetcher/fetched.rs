@@ -168,7 +168,7 @@ impl Fetched {
         };
         let mut uncertain = UncertainTransactions::new(at_risk, pieces, source_start);
         let source = link.source().await.map_err(retry)?;
-        let cleared = verify::find_at_source(source, self.lease.route, partition, end, &mut uncertain).await;
+        let cleared = verify::find_uncertain_batches(source, self.lease.route, partition, end, &mut uncertain).await;
         cleared.map_err(retry)?;
         let count = uncertain.abort(pieces).map_err(Rejection::Fail)?;
         if count > 0 {

@@ -115,7 +115,7 @@ pub(super) async fn spread(caller: Caller, body: RequestBody) -> RestResult {
         ..ProducerRecord::new(topic.name, record.key, None)
     });
     let producer = caller.clients().producer().await?;
-    let spread = tombstones.spread(&producer).await;
+    let spread = tombstones.spread(producer).await;
     Ok(json(&spread.map_err(|error| RestError::unavailable(error.to_string()))?))
 }
 
