@@ -27,7 +27,9 @@ impl LastInSync {
     /// The entry once the log is in none of the broker's present directories. `None` if no absent one can have it.
     pub(crate) fn without_log(mut self, broker: &BrokerImage) -> Option<LastInSync> {
         if self.hidden_in.is_empty() {
-            self.hidden_in = broker.directories.used_in(self.broker_epoch).collect();
+            // Of several directories, one may have failed in that epoch, and still has a log that was then rebuilt in another.
+            let used = Vec::from_iter(broker.directories.used_in(self.broker_epoch));
+            self.hidden_in = if used.len() == 1 { used } else { Vec::new() };
         }
         self.hidden_in.retain(|id| broker.directories.was_absent(*id, broker.epoch));
         (!self.hidden_in.is_empty()).then_some(self)

@@ -52,19 +52,20 @@ fn a_partial_copy_does_not_pass_for_the_log_that_was_in_sync() {
 
 #[test]
 fn a_log_that_was_missing_counts_again_only_on_a_volume_that_has_been_absent_since() {
-    // A run of broker 2: its directories, and the one with a log. It was in sync with the directories 1 and 2.
+    // A run of broker 2: its directories, and the one with a log. A case begins with the directories that it had while in sync.
     type Run = (&'static [u128], Option<u128>);
-    let cases: [(&[Run], i32); 8] = [
-        (&[(&[1, 3], None), (&[1, 2], Some(2))], 2),
-        (&[(&[1, 3], None), (&[1, 3], Some(1)), (&[1, 4], None), (&[1, 2], Some(2))], 2),
-        (&[(&[3, 4], None), (&[1, 4], None), (&[1, 2], Some(2))], 2),
-        (&[(&[1, 3], None), (&[1, 3], Some(3))], -1),
-        (&[(&[1, 3], None), (&[1, 2], Some(1))], -1),
-        (&[(&[1, 3], None), (&[1, 2], Some(1)), (&[1, 2], Some(2))], -1),
-        (&[(&[1, 3], None), (&[1, 2], None), (&[1, 2], Some(2))], -1),
-        (&[(&[1, 3], None), (&[4, 3], None), (&[1, 3], Some(1))], -1),
+    let cases: [(&[u128], &[Run], i32); 8] = [
+        (&[2], &[(&[3], None), (&[2], Some(2))], 2),
+        (&[2], &[(&[3], None), (&[3], Some(3)), (&[4], None), (&[2], Some(2))], 2),
+        (&[2], &[(&[3], None), (&[3], Some(3))], -1),
+        (&[2], &[(&[3], None), (&[1, 2], Some(1))], -1),
+        (&[2], &[(&[3], None), (&[1, 2], Some(1)), (&[1, 2], Some(2))], -1),
+        (&[2], &[(&[3], None), (&[2], None), (&[2], Some(2))], -1),
+        (&[2], &[(&[3], None), (&[4, 3], None), (&[1, 3], Some(1))], -1),
+        // Directory 2 may have failed, with the log rebuilt in directory 1.
+        (&[1, 2], &[(&[3, 4], None), (&[3, 2], Some(2))], -1),
     ];
-    for (runs, leader) in cases {
+    for (in_sync, runs, leader) in cases {
         let mut cluster = two_replicas("2");
         let start = |cluster: &mut Cluster, directories: &[u128]| {
             let epoch = kill(cluster, 2);
@@ -85,7 +86,7 @@ fn a_log_that_was_missing_counts_again_only_on_a_volume_that_has_been_absent_sin
             beat_with_report(cluster, 2, report);
         };
         let role = |cluster: &Cluster| reliance(&cluster.image, cluster.partition("t"), BrokerId(2), false);
-        start(&mut cluster, &[1, 2]);
+        start(&mut cluster, in_sync);
         cluster.alive(2);
         propose(&mut cluster, &[1, 2]).unwrap();
         for (directories, log) in runs {
@@ -94,7 +95,7 @@ fn a_log_that_was_missing_counts_again_only_on_a_volume_that_has_been_absent_sin
             if was_expected && directories.contains(&2) {
                 assert_eq!(role(&cluster), Reliance::Trusted, "a loss has to be reported first: {runs:?}");
             }
-            report(&mut cluster, log.unwrap_or(directories[1]), log.is_none());
+            report(&mut cluster, log.unwrap_or(directories[directories.len() - 1]), log.is_none());
             assert!(log.is_some() || role(&cluster) == Reliance::Spare, "it copies the log: {runs:?}");
             cluster.image = ClusterImage::from_records(&cluster.image.to_records());
         }
