@@ -343,6 +343,21 @@ fn a_round_ends_below_open_transactions_young_records_and_what_is_not_durable() 
 }
 
 #[test]
+fn a_segment_without_timestamps_is_overdue_only_under_a_maximum_lag() {
+    for (max_compaction_lag_ms, is_overdue) in [(500, true), (i64::MAX, false)] {
+        let config = LogConfig {
+            max_compaction_lag_ms,
+            ..compacted()
+        };
+        let log = new_shared(&FaultyDisk::new(), config);
+        append(&mut log.lock(), batch(1, 1, -1));
+        close_segment(&log);
+        sync(&log);
+        assert_eq!(log.lock().dirtiness(Offset(1), NOW_MS).unwrap().is_overdue(), is_overdue);
+    }
+}
+
+#[test]
 fn a_compacted_log_rolls_for_its_greatest_lag() {
     let disk = FaultyDisk::new();
     let log = new_shared(

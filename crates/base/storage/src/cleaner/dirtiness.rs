@@ -67,7 +67,9 @@ impl Dirtiness {
         for pair in segments.windows(2) {
             let (segment, next) = (&pair[0], pair[1].base_offset());
             let is_dirty = next > first_dirty;
-            if is_dirty && let Some(first) = segment.first_timestamp()? {
+            if is_dirty && segment.size() > 0 {
+                // A record without a timestamp may be of any age.
+                let first = segment.first_timestamp()?.unwrap_or(0);
                 let overdue_ms = now_ms.saturating_sub(first).saturating_sub(max_lag_ms);
                 found.overdue_ms = Some(found.overdue_ms.map_or(overdue_ms, |most| most.max(overdue_ms)));
             }
