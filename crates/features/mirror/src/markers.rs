@@ -3,6 +3,7 @@
 //!
 //! Compaction keeps a marker while its transaction has a batch, and for `delete.retention.ms` after that. So a transaction is uncertain only
 //! if the source has none of its copied batches. Those were then aborted or superseded, and aborting them is right in both cases.
+//! Or they were tombstones that have expired, which the comparison after such a gap finds, like any other that the copy has missed.
 
 use bytes::Bytes;
 use dohle_protocol::batch::{self, BatchHeader};

@@ -140,7 +140,12 @@ impl Watch {
                     let loss = self.unread.skipped(&partition, from, to);
                     self.record_expired(loss, &mut noted);
                 }
-                Gap::TopicRecreated { topic, .. } => {
+                Gap::TopicRecreated { topic, unread } => {
+                    for last in unread {
+                        if let Some(known) = self.unread.0.get_mut(&last.partition) {
+                            known.end = known.end.max(last.end.unwrap_or(0));
+                        }
+                    }
                     self.note_recreated(&topic);
                     noted.recreated.push(topic);
                 }
