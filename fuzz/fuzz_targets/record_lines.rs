@@ -16,6 +16,7 @@ fuzz_target!(|bytes: &[u8]| {
             key_field: (bytes.len() % 2 == 0).then(|| "a.id".to_owned()),
             keeps_partition: false,
             keeps_time: false,
+            is_compacted: true,
         };
         let mut importer = Importer::new("t".into(), None, options);
         for (number, line) in (1..).zip(bytes.split(|byte| matches!(byte, b'\n' | b'\r'))) {

@@ -177,14 +177,53 @@ def test_rows_become_records_of_the_topics_schemas(nodes: list[RegistryNode], to
 
 def test_a_line_that_the_broker_refuses_is_named_and_ends_a_transaction(address: str, topic: str) -> None:
     create(address, topic, config={"max.message.bytes": "2000"})
-    lines = f"a\n{'x' * 3000}\n"
+    # Only the broker knows that it is too large with its batch.
+    lines = f"a\n{'x' * 1990}\n"
     aborted = write(address, topic, "--atomic", lines, check=False)
     assert aborted.returncode == 1 and "Wrote no record" in aborted.stderr
     assert write(address, topic, "--atomic --format jsonl", '{"value":"b"}\nnonsense\n', check=False).returncode == 1
     assert write(address, topic, "--atomic", "c\nd\n").stderr == f"Wrote 2 records to {topic}.\n"
     failed = write(address, topic, "", lines, check=False)
     assert failed.returncode == 1 and failed.stderr.startswith("Line 2: ") and "Wrote 1 record " in failed.stderr
+    assert "max.message.bytes is 2000" in write(address, topic, "", f"{'x' * 3000}\nlater\n", check=False).stderr
     assert [message.value() for message in stored(address, topic)] == [b"c", b"d", b"a"]
+
+
+def test_a_deleted_topic_ends_the_command_and_is_not_created_again(address: str, topic: str) -> None:
+    create(address, topic)
+    command = [BINARY, "produce", topic, "--bootstrap-server", address]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        print("first", file=process.stdin, flush=True)
+        poll("the line is written", lambda: stored(address, topic), WAIT_S)
+        dohle("topics", "--bootstrap-server", address, "--delete", "--topic", topic)
+        poll(
+            "the topic is gone", lambda: topic not in AdminClient({"bootstrap.servers": address}).list_topics(timeout=WAIT_S).topics, WAIT_S
+        )
+        assert (process.communicate("second\n", WAIT_S)[1], process.returncode) == (f"Topic {topic} was deleted\n", 1)
+
+
+def test_a_message_keeps_its_type_and_an_undecoded_one_is_refused(nodes: list[RegistryNode], topic: str) -> None:
+    node, two = nodes[0], 'syntax = "proto3"; message Created { string id = 1; } message Deleted { string id = 1; }'
+    create(node.address, topic)
+    schema_id = register(node, f"{topic}-value", "protobuf", two)
+    deleted = framed(schema_id, b"\x02\x02\x0a\x01a")
+    node.produce(topic, deleted)
+    flags = f"--format jsonl --schema-registry {node.registry}"
+    undecoded = dohle("consume", topic, "--bootstrap-server", node.address, "--format", "jsonl").stdout
+    assert "export it again" in write(node.address, topic, flags, undecoded, check=False).stderr
+    write(node.address, topic, flags, export(node.address, topic, node.registry).replace('"value_schema":"', '"value_schema":"other'))
+    assert [message.value() for message in stored(node.address, topic)] == [deleted, deleted]
+
+
+def test_a_tombstone_deletes_its_key_in_every_version_of_the_schema(nodes: list[RegistryNode], topic: str) -> None:
+    node = nodes[0]
+    create(node.address, topic)
+    flags = f"--format jsonl --schema-registry {node.registry}"
+    for doc in ("old", "new"):
+        register(node, f"{topic}-key", "avro", json.dumps({**json.loads(SCHEMAS["avro"]), "doc": doc}))
+        write(node.address, topic, flags, json.dumps({"key": USER, "value": doc}))
+    assert "no value" not in write(node.address, topic, flags, json.dumps({"key": USER, "value": None})).stderr
+    assert list({message.key(): message.value() for message in stored(node.address, topic)}.values()) == [None, None]
 
 
 def test_nothing_is_written_to_a_missing_topic_or_in_the_wrong_format(address: str, topic: str) -> None:

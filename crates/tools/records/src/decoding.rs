@@ -113,6 +113,8 @@ pub enum Decoded {
         source: Source,
         /// On one line.
         text: String,
+        /// The type of Protobuf data.
+        message: Option<String>,
         declared_names: Option<Arc<DeclaredNames>>,
     },
     /// The bytes are not what they seem or were said to be.
@@ -137,6 +139,7 @@ impl Decoded {
             |text| Decoded::Json {
                 source,
                 text,
+                message: None,
                 declared_names: None,
             },
         )
@@ -227,6 +230,9 @@ impl Decoder {
             Ok(Ok(text)) => Decoded::Json {
                 source: Source::Schema(loaded.schema.kind(), id, loaded.fingerprint),
                 text,
+                message: (loaded.schema.kind() == SchemaType::Protobuf)
+                    .then(|| loaded.schema.type_name(payload))
+                    .flatten(),
                 declared_names: Some(Arc::clone(&loaded.declared_names)),
             },
             Ok(Err(error)) if error.is_limit() => Decoded::OverLimit(format!("This cannot be shown: {error}")),

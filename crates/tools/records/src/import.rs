@@ -3,6 +3,7 @@
 mod csv;
 mod edit;
 mod encoder;
+mod key_order;
 mod line;
 mod message_pack;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use dohle_text::NotText;
 
 use self::csv::Rows;
 use self::encoder::{Encoder, Field};
+use self::key_order::KeyOrder;
 use self::line::Line;
 use crate::decoding::Part;
 use crate::limits::FIELD_NAMES_SHOWN_MAX;
@@ -40,6 +42,8 @@ pub struct Options {
     pub key_field: Option<String>,
     pub keeps_partition: bool,
     pub keeps_time: bool,
+    /// Whether the topic keeps only each key's last value.
+    pub is_compacted: bool,
 }
 
 /// A line that cannot become a record.
@@ -57,6 +61,8 @@ pub struct Importer {
     values: Encoder,
     /// Made at the first line of a CSV file.
     rows: Option<Rows>,
+    key_order: KeyOrder,
+    other_keys: Vec<Bytes>,
     lines_read: u64,
     /// Where the current record began. A row of a CSV file may have several lines.
     first_line: u64,
@@ -71,6 +77,8 @@ impl Importer {
             topic,
             options,
             rows: None,
+            key_order: KeyOrder::default(),
+            other_keys: Vec::new(),
             lines_read: 0,
             first_line: 0,
         }
@@ -81,12 +89,26 @@ impl Importer {
         Ok(self.options.format != Format::Jsonl && self.values.latest().await?.is_none())
     }
 
+    /// If the last record was a tombstone whose key was encoded with a schema: that key in the schema's other versions.
+    pub fn take_other_keys(&mut self) -> Vec<Bytes> {
+        std::mem::take(&mut self.other_keys)
+    }
+
+    /// What the user should know of the records that were left out.
+    pub fn remarks(&self) -> Vec<String> {
+        let KeyOrder { left_out, is_partial, .. } = self.key_order;
+        let left_out =
+            (left_out > 0).then(|| format!("Records left out because another partition had a newer one of their key: {left_out}."));
+        let partial = "There were too many keys to check. If one lay in several partitions, an older value may now be its last.";
+        left_out.into_iter().chain(is_partial.then(|| partial.to_owned())).collect()
+    }
+
     /// The line in which the last record began, counted from 1.
     pub fn line_number(&self) -> u64 {
         self.first_line
     }
 
-    /// Takes the next line, without its end. `None` if it is empty, a header, or not the end of a row.
+    /// Takes the next line, without its end. `None` if it is blank, a header, not the end of a row, or left out.
     pub async fn read(&mut self, line: Bytes) -> Result<Option<ProducerRecord>, BadLine> {
         self.lines_read += 1;
         if !self.is_within_row() {
@@ -102,7 +124,7 @@ impl Importer {
             Format::Csv => self.row(text).await,
             _ if text.trim().is_empty() => return Ok(None),
             Format::Value => self.value(text, &line).await.map(Some),
-            Format::Jsonl => self.exported(text).await.map(Some),
+            Format::Jsonl => self.exported(text).await,
         };
         record.map_err(|reason| self.bad_line(reason))
     }
@@ -144,26 +166,37 @@ impl Importer {
         Ok(Some(ProducerRecord::new(self.topic.clone(), key, value)))
     }
 
-    async fn exported(&mut self, text: &str) -> Result<ProducerRecord, String> {
+    async fn exported(&mut self, text: &str) -> Result<Option<ProducerRecord>, String> {
         let mut line = Line::parse(text)?;
+        self.other_keys = match (&line.key, &line.value) {
+            (Field::Json(key) | Field::Untyped(key), Field::Null) => self.keys.in_other_versions(key).await?,
+            _ => Vec::new(),
+        };
         let key = match self.options.key_field {
             Some(_) => self.key_in(line.value.json().unwrap_or("null")).await?,
             None => self.keys.encode(line.key, &mut line.headers).await?,
         };
         let value = self.values.encode(line.value, &mut line.headers).await?;
+        if self.options.is_compacted
+            && !self.options.keeps_partition
+            && let (Some(key), Some(partition), Some(time_ms)) = (&key, line.partition, line.timestamp)
+            && !self.key_order.admit(key, partition, time_ms)
+        {
+            return Ok(None);
+        }
         let lacks = |name: &str| format!("it has no {name} to keep");
         let partition = self
             .options
             .keeps_partition
             .then(|| line.partition.ok_or_else(|| lacks("partition")));
         let timestamp = self.options.keeps_time.then(|| line.timestamp.ok_or_else(|| lacks("timestamp")));
-        Ok(ProducerRecord {
+        Ok(Some(ProducerRecord {
             partition: partition.transpose()?,
             // Records of Kafka's oldest format have the time -1.
             timestamp_ms: timestamp.transpose()?.filter(|time| *time >= 0),
             headers: line.headers,
             ..ProducerRecord::new(self.topic.clone(), key, value)
-        })
+        }))
     }
 
     /// The key that [`Options::key_field`] takes from a value.

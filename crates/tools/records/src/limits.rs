@@ -39,3 +39,6 @@ pub const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The fields that an error lists if the key's field is not among them.
 pub const FIELD_NAMES_SHOWN_MAX: usize = 10;
+
+/// The keys whose order an import into a compacted topic checks.
+pub const KEY_ORDER_BYTES_MAX: usize = 128 * 1024 * 1024;

@@ -126,7 +126,7 @@ fn json_line(record: &ConsumerRecord, decoded: &[Decoded; 2], out: &mut Vec<u8>)
         let encoded = Encoded::of(bytes, decoded);
         append(out, [r#",""#, name, r#"_encoding":""#, encoded.name(), r#"",""#, name, r#"":"#]);
         encoded.write(out);
-        let (Decoded::Json { source, .. }, Some(bytes)) = (decoded, bytes) else {
+        let (Decoded::Json { source, message, .. }, Some(bytes)) = (decoded, bytes) else {
             continue;
         };
         append(out, [r#",""#, name, r#"_bytes":"#]);
@@ -138,6 +138,10 @@ fn json_line(record: &ConsumerRecord, decoded: &[Decoded; 2], out: &mut Vec<u8>)
             Source::Coordinator => ("_format", "coordinator"),
         };
         append(out, [r#",""#, name, field, r#"":""#, text, r#"""#]);
+        if let Some(message) = message {
+            append(out, [r#",""#, name, r#"_message":"#]);
+            append_json(out, message);
+        }
     }
     append(out, [r#","headers":"#]);
     headers(record, out);
@@ -244,6 +248,7 @@ pub(crate) mod tests {
         let json = |source, text: &str| Decoded::Json {
             source,
             text: text.to_owned(),
+            message: None,
             declared_names: None,
         };
         let schema = Schema::parse(SchemaType::Avro, r#""int""#, &[], Strictness::New).unwrap();

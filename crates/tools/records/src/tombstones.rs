@@ -46,10 +46,16 @@ pub struct Spread {
 /// Tombstones that have gone to their usual partitions, and not yet to any other.
 pub struct Tombstones {
     origin: Origin,
-    by_key: HashMap<Bytes, ProducerRecord>,
+    by_key: HashMap<Bytes, Pending>,
     bytes: usize,
     wait: Duration,
     due: Option<Instant>,
+}
+
+struct Pending {
+    tombstone: ProducerRecord,
+    /// The key that was written, of which this one may be another encoding.
+    written_key: Bytes,
 }
 
 impl Tombstones {
@@ -65,19 +71,34 @@ impl Tombstones {
         }
     }
 
-    /// `tombstone` names the partition that it has gone to.
-    pub fn add(&mut self, mut tombstone: ProducerRecord) {
+    /// `tombstone` names the partition that it has gone to. `other_keys` are other encodings of its key, which are deleted too.
+    pub fn add(&mut self, mut tombstone: ProducerRecord, other_keys: Vec<Bytes>) {
         // A slice would keep a whole block of input alive.
         let key = Bytes::copy_from_slice(tombstone.key.as_deref().unwrap_or_default());
         let headers = tombstone
             .headers
             .iter()
             .map(|header| header.key.len() + header.value.as_ref().map_or(0, Bytes::len));
-        self.bytes += size_of::<ProducerRecord>() + key.len() + headers.sum::<usize>();
+        self.bytes += (size_of::<Pending>() + key.len() + headers.sum::<usize>()) * (1 + other_keys.len());
         tombstone.key = Some(key.clone());
         // The copies are written later than a new value that follows the tombstone, and must not count as newer.
         tombstone.timestamp_ms = Some((tombstone.timestamp_ms.unwrap_or_else(now_ms) - 1).max(0));
-        self.by_key.insert(key, tombstone);
+        for other in other_keys {
+            let tombstone = ProducerRecord {
+                partition: None,
+                key: Some(other.clone()),
+                ..tombstone.clone()
+            };
+            let written_key = key.clone();
+            self.by_key.insert(other, Pending { tombstone, written_key });
+        }
+        self.by_key.insert(
+            key.clone(),
+            Pending {
+                tombstone,
+                written_key: key,
+            },
+        );
         let wait = if self.bytes > TOMBSTONE_BYTES_MAX {
             Duration::ZERO
         } else {
@@ -101,14 +122,22 @@ impl Tombstones {
         // A search that is cancelled keeps them.
         let by_key = std::mem::take(&mut self.by_key);
         (self.bytes, self.due) = (0, None);
-        let holders = holders.map_err(SpreadError::Search)?;
+        let has_other_places = self.origin.topic.partitions.len() > 1 || by_key.iter().any(|(key, pending)| *key != pending.written_key);
+        let holders = match holders {
+            Err(_) if !has_other_places => return Ok(Spread::default()),
+            holders => holders.map_err(SpreadError::Search)?,
+        };
         self.wait = WAIT_MIN.max(began.elapsed() * WAIT_PER_SEARCH_TIME);
-        let unknown_keys = by_key.len() - HashSet::<&Bytes>::from_iter(holders.iter().map(|(_, key)| key)).len();
+        let written = HashSet::<&Bytes>::from_iter(by_key.values().map(|pending| &pending.written_key));
+        let unknown_keys = written.len() - HashSet::<&Bytes>::from_iter(holders.iter().map(|(_, key)| &by_key[key].written_key)).len();
         let mut deliveries = Vec::new();
-        for (partition, key) in holders.iter().filter(|(partition, key)| by_key[key].partition != Some(*partition)) {
+        for (partition, key) in holders
+            .iter()
+            .filter(|(partition, key)| by_key[key].tombstone.partition != Some(*partition))
+        {
             let copy = ProducerRecord {
                 partition: Some(*partition),
-                ..by_key[key].clone()
+                ..by_key[key].tombstone.clone()
             };
             deliveries.push(producer.send(copy).await?);
         }

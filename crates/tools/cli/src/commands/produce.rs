@@ -5,31 +5,33 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::time::Instant;
 
 use anyhow::{Context, anyhow, bail};
 use clap::{Parser, ValueEnum};
-use dohle_client::{Cluster, ConsumerConfig, Producer, ProducerConfig, Properties};
+use dohle_client::{Producer, ProducerConfig, Properties};
 use dohle_records::import::{self, Importer, is_exported_line};
-use dohle_records::scan::Origin;
 use dohle_records::subjects::recent_schema_id;
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
 use crate::arguments::{run_tool, usage};
 use crate::connect::{ServerArgs, block_on, properties_of};
 use crate::line_source::lines_of;
-use crate::missing_topic::existing_topic;
 use crate::progress::records_line;
 use crate::schema_registry::RegistryArgs;
 use crate::stop_signal::{Asked, stop_signal};
 
+mod destination;
 mod writer;
 
+use destination::Destination;
 use writer::{Partitioner, Writer};
+
+type Input = Box<dyn Read + Send>;
 
 /// Write the lines of a file or of standard input to a topic.
 ///
-/// If the topic has a schema, JSON is encoded with it. Empty lines are skipped, and a bad line ends the command. A tombstone also goes to
+/// If the topic has a schema, JSON is encoded with it. Blank lines are skipped, and a bad line ends the command. A tombstone also goes to
 /// every other partition that has its key, unless the partition is kept.
 #[derive(Debug, Parser)]
 #[command(name = "dohle produce", version, arg_required_else_help = true)]
@@ -90,9 +92,11 @@ fn produce(args: &ProduceArgs) -> anyhow::Result<ExitCode> {
     let mut properties = args.properties()?;
     block_on(async {
         let registry = args.registry.running(&mut properties).await?;
-        let producer = Producer::connect(ProducerConfig::from_properties(&properties)?).await?;
-        let origin = origin(producer.cluster().clone(), &args.topic).await?;
-        let mut importer = Importer::new(origin.topic.name.clone(), registry, options);
+        let config = ProducerConfig::from_properties(&properties)?;
+        let producer = Producer::connect(config.clone()).await?;
+        let destination = Destination::look_up(producer.cluster().clone(), &args.topic, &config).await?;
+        let (origin, is_compacted) = (destination.origin.clone(), destination.is_compacted);
+        let mut importer = Importer::new(origin.topic.name.clone(), registry, import::Options { is_compacted, ..options });
         if importer.writes_plain_values().await.map_err(anyhow::Error::msg)?
             && let Some(id) = recent_schema_id(&origin).await
         {
@@ -103,41 +107,58 @@ fn produce(args: &ProduceArgs) -> anyhow::Result<ExitCode> {
             );
         }
         let mut writer = Writer::begin(producer, origin, args.partitioner, args.atomic).await?;
-        let outcome = tokio::select! {
-            sent = send_lines(args, input, &mut importer, &mut writer) => sent.map(|()| ExitCode::SUCCESS),
-            code = stop_signal(Asked::Once) => code,
+        let began = Instant::now();
+        let (code, mut report) = tokio::select! {
+            written = write(args, input, &destination, &mut importer, &mut writer) => written,
+            error = destination.deleted() => return Err(error),
         };
-        let is_whole = matches!(outcome, Ok(code) if code == ExitCode::SUCCESS);
-        let ended = tokio::select! {
-            ended = writer.end(is_whole) => ended,
-            _ = stop_signal(Asked::Again) => Err(anyhow!("Stopped without waiting for the cluster")),
-        };
-        let errors = [outcome.as_ref().err(), ended.as_ref().err()];
-        let mut report = Vec::from_iter(errors.into_iter().flatten().map(|error| format!("{error:#}")));
-        report.extend(writer.report(is_whole));
+        destination.check_identity()?;
+        if writer.is_uncommitted() && began.elapsed() >= config.transaction_timeout {
+            let timeout = config.transaction_timeout.as_millis();
+            report.push(format!(
+                "The input took longer than transaction.timeout.ms, which is {timeout}. Raise it with --command-property."
+            ));
+        }
+        report.extend(importer.remarks());
         // Standard error may be closed.
         let _ = writeln!(crate::output::stderr(), "{}", report.join("\n"));
-        Ok(match outcome {
-            Ok(code) if !is_whole || ended.is_ok() && !writer.has_failed() => code,
-            _ => ExitCode::FAILURE,
-        })
+        Ok(code)
     })
 }
 
-/// For reading the topic, which tells whether it has a schema, and where its keys are.
-async fn origin(cluster: Arc<Cluster>, topic: &str) -> anyhow::Result<Origin> {
-    let topic = existing_topic(&cluster, topic).await?;
-    let mut defaults = Properties::default();
-    defaults.set("bootstrap.servers", cluster.config().bootstrap_servers.join(","));
-    let config = ConsumerConfig {
-        client: cluster.config().clone(),
-        ..ConsumerConfig::from_properties(&defaults)?
+/// Returns the exit status, and the lines that say what has happened.
+async fn write(
+    args: &ProduceArgs,
+    input: Input,
+    destination: &Destination,
+    importer: &mut Importer,
+    writer: &mut Writer,
+) -> (ExitCode, Vec<String>) {
+    let outcome = tokio::select! {
+        sent = send_lines(args, input, destination, importer, writer) => sent.map(|()| ExitCode::SUCCESS),
+        code = stop_signal(Asked::Once) => code,
     };
-    Ok(Origin { cluster, config, topic })
+    let is_whole = matches!(outcome, Ok(code) if code == ExitCode::SUCCESS);
+    let ended = tokio::select! {
+        ended = writer.end(is_whole) => ended,
+        _ = stop_signal(Asked::Again) => Err(anyhow!("Stopped without waiting for the cluster")),
+    };
+    let errors = [outcome.as_ref().err(), ended.as_ref().err()].into_iter().flatten();
+    let report = errors.map(|error| format!("{error:#}")).chain(writer.report(is_whole)).collect();
+    match outcome {
+        Ok(code) if !is_whole || ended.is_ok() && !writer.has_failed() => (code, report),
+        _ => (ExitCode::FAILURE, report),
+    }
 }
 
 /// Ends early, and without an error, once the cluster has refused a line.
-async fn send_lines(args: &ProduceArgs, input: Box<dyn Read + Send>, importer: &mut Importer, writer: &mut Writer) -> anyhow::Result<()> {
+async fn send_lines(
+    args: &ProduceArgs,
+    input: Input,
+    destination: &Destination,
+    importer: &mut Importer,
+    writer: &mut Writer,
+) -> anyhow::Result<()> {
     let is_typed = args.path().is_none() && io::stdin().is_terminal();
     let mut blocks = lines_of(input, is_typed && io::stdout().is_terminal());
     let progress = (!is_typed).then(|| records_line("sent"));
@@ -155,7 +176,8 @@ async fn send_lines(args: &ProduceArgs, input: Box<dyn Read + Send>, importer: &
                 anyhow::ensure!(!is_exported_line(&line), EXPORT_WITHOUT_FORMAT);
             }
             if let Some(record) = importer.read(line).await? {
-                writer.send(importer.line_number(), record).await?;
+                destination.check_size(importer.line_number(), &record)?;
+                writer.send(importer.line_number(), record, importer.take_other_keys()).await?;
             }
         }
         writer.keep_up().await?;
@@ -187,12 +209,13 @@ impl ProduceArgs {
             key_field: self.key.clone(),
             keeps_partition: self.keep.contains(&Retained::Partition),
             keeps_time: self.keep.contains(&Retained::Time),
+            is_compacted: false,
         })
     }
 
     /// As UTF-8, without a byte order mark.
-    fn open(&self) -> anyhow::Result<Box<dyn Read + Send>> {
-        let input: Box<dyn Read + Send> = match self.path() {
+    fn open(&self) -> anyhow::Result<Input> {
+        let input: Input = match self.path() {
             Some(path) => Box::new(File::open(path).with_context(|| format!("Unable to read file {}", path.display()))?),
             None => Box::new(io::stdin()),
         };

@@ -10,11 +10,12 @@ use dohle_protocol::record::Header;
 use dohle_registry_client::{Registered, RegistryClient, RegistryError, Selector, SubjectName, path_segment};
 use dohle_schema::framing::{self, SchemaId};
 use dohle_schema::json;
-use dohle_schema::{JsonStyle, Schema, SchemaType};
+use dohle_schema::{JsonStyle, Schema};
 
 use super::edit::is_edited;
 use super::message_pack;
 use crate::decoding::{Fingerprint, Part, integer};
+use crate::limits::DECODER_IDS_MAX;
 use crate::subjects;
 
 /// A key or value, as a line gives it.
@@ -34,6 +35,8 @@ pub(super) struct Stored {
     pub(super) bytes: Bytes,
     /// Of its schema.
     pub(super) fingerprint: Option<String>,
+    /// Its type, since a Protobuf schema may have several.
+    pub(super) message: Option<String>,
     /// If it had no schema.
     pub(super) format: Option<String>,
 }
@@ -58,6 +61,7 @@ pub(super) struct Encoder {
     registry: Option<RegistryClient>,
     /// Once it has been looked up. One input is written with one version.
     latest: Option<Option<Arc<Registered>>>,
+    versions: Vec<Arc<Registered>>,
     /// By the id and the fingerprint at the source.
     counterparts: HashMap<(SchemaId, Option<String>), Option<Counterpart>>,
 }
@@ -69,6 +73,7 @@ impl Encoder {
             part,
             latest: registry.is_none().then_some(None),
             registry,
+            versions: Vec::new(),
             counterparts: HashMap::new(),
         }
     }
@@ -85,7 +90,7 @@ impl Encoder {
     pub(super) async fn encode(&mut self, field: Field, headers: &mut Vec<Header>) -> Result<Option<Bytes>, String> {
         let (json, is_untyped) = match field {
             Field::Null => return Ok(None),
-            Field::Bytes(bytes) => return Ok(Some(bytes)),
+            Field::Bytes(bytes) => return self.check_undecoded(&bytes, headers).await.map(|()| Some(bytes)),
             Field::Decoded(json, stored) => {
                 let restored = self.restore(&json, stored, headers).await;
                 return restored.map_err(|reason| format!("its {} cannot be written: {reason}", self.part.as_str()));
@@ -102,6 +107,65 @@ impl Encoder {
         let bytes = encode_with(latest, &json, None)?;
         headers.retain(|header| header.key != self.part.in_registry().header());
         Ok(Some(bytes))
+    }
+
+    /// Refuses bytes that were exported without their schema, and that this topic's consumers would decode with whatever has their id here.
+    async fn check_undecoded(&mut self, bytes: &[u8], headers: &[Header]) -> Result<(), String> {
+        let Some((id, payload)) = framing::split(bytes, self.schema_header(headers).as_deref()) else {
+            return Ok(());
+        };
+        if matches!(id, SchemaId::Id(..=0)) || self.latest().await?.is_none() {
+            return Ok(());
+        }
+        match self.counterpart(id, None).await? {
+            Some((_, schema)) if schema.decode(&payload, JsonStyle::Plain).is_ok() => Err(format!(
+                "its {} has the schema id {id}, which may mean something else here; export it again with --schema-registry",
+                self.part.as_str()
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn schema_header(&self, headers: &[Header]) -> Option<Bytes> {
+        headers
+            .iter()
+            .rfind(|header| header.key == self.part.in_registry().header())?
+            .value
+            .clone()
+    }
+
+    /// The JSON as each version of the topic's subject before the latest encodes it, if it does.
+    pub(super) async fn in_other_versions(&mut self, json: &str) -> Result<Vec<Bytes>, String> {
+        Ok(self
+            .versions()
+            .await?
+            .iter()
+            .skip(1)
+            .filter_map(|version| encode_with(version, json, None).ok())
+            .collect())
+    }
+
+    /// Those of the topic's subject, the latest first.
+    async fn versions(&mut self) -> Result<&[Arc<Registered>], String> {
+        if let (Some(latest), Some(registry)) = (self.latest().await?.cloned(), &self.registry)
+            && self.versions.is_empty()
+        {
+            let failed = |error: RegistryError| format!("the versions of {} cannot be looked up: {error}", latest.subject);
+            let path = format!("/subjects/{}/versions", path_segment(&latest.subject));
+            let numbers = Box::pin(registry.request("GET", &path, None)).await.map_err(failed)?;
+            let numbers = numbers.as_array().into_iter().flatten().rev().filter_map(serde_json::Value::as_i64);
+            let mut versions = vec![latest.clone()];
+            for number in Vec::from_iter(numbers.map(|number| number as i32).filter(|number| *number != latest.version)) {
+                let (name, selector) = (SubjectName::Explicit(latest.subject.clone()), Selector::Version(number));
+                versions.push(
+                    Box::pin(registry.resolve(&self.topic, self.part.in_registry(), name, selector))
+                        .await
+                        .map_err(failed)?,
+                );
+            }
+            self.versions = versions;
+        }
+        Ok(&self.versions)
     }
 
     /// The latest version of the topic's subject, if it has one.
@@ -131,8 +195,7 @@ impl Encoder {
         if let Some(format) = &stored.format {
             return restore_without_schema(json, &stored.bytes, format);
         }
-        let header = headers.iter().rfind(|header| header.key == self.part.in_registry().header());
-        let header = header.and_then(|header| header.value.clone());
+        let header = self.schema_header(headers);
         let (source_id, payload) = framing::split(&stored.bytes, header.as_deref()).ok_or("the stored bytes have no schema id")?;
         let counterpart = self.counterpart(source_id, stored.fingerprint).await?;
         let exported = counterpart
@@ -145,7 +208,10 @@ impl Encoder {
         let own = match &counterpart {
             Some((id, _)) if is_unedited && *id == source_id => return Ok(Some(stored.bytes.clone())),
             Some((id, _)) if is_unedited => Ok((*id, payload.to_vec())),
-            Some((id, schema)) => self.encode_edited(*id, schema, &payload, json).await.map(|data| (*id, data)),
+            Some((id, schema)) => self
+                .encode_edited(*id, schema, stored.message.as_deref(), json)
+                .await
+                .map(|data| (*id, data)),
             None => Err(format!(
                 "the destination lacks schema {source_id}, or has another under this id, and {} does not exist; \
                  copy the schemas with `dohle schemas export` and `import`, or register one",
@@ -156,23 +222,20 @@ impl Encoder {
             Ok((SchemaId::Id(id), data)) => framing::frame(id, &data).into(),
             // The header stays, and has what the payload has in front of the stored bytes.
             Ok((SchemaId::Guid(_), data)) => return Ok(Some(Bytes::from(data).slice(payload.len() - stored.bytes.len()..))),
-            Err(reason) => {
-                let message = counterpart.and_then(|(_, schema)| message_name(&schema, &payload));
-                encode_with(self.latest().await?.ok_or(reason)?, json, message.as_deref())?
-            }
+            Err(reason) => encode_with(self.latest().await?.ok_or(reason)?, json, stored.message.as_deref())?,
         };
         headers.retain(|header| header.key != self.part.in_registry().header());
         Ok(Some(bytes))
     }
 
-    async fn encode_edited(&self, id: SchemaId, schema: &Schema, old_payload: &[u8], json: &str) -> Result<Vec<u8>, String> {
+    async fn encode_edited(&self, id: SchemaId, schema: &Schema, message: Option<&str>, json: &str) -> Result<Vec<u8>, String> {
         if let Some(registry) = &self.registry {
             let subject = self.part.subject(&self.topic);
             Box::pin(registry.schema_to_write(id, &subject))
                 .await
                 .map_err(|error| error.to_string())?;
         }
-        let encoded = schema.encode(json, JsonStyle::Plain, message_name(schema, old_payload).as_deref());
+        let encoded = schema.encode(json, JsonStyle::Plain, message);
         encoded.map_err(|error| format!("it does not match schema {id}: {error}"))
     }
 
@@ -182,6 +245,9 @@ impl Encoder {
             return Ok(known.clone());
         }
         let found = Box::pin(self.find_counterpart(id, key.1.as_deref())).await?;
+        if self.counterparts.len() >= DECODER_IDS_MAX {
+            self.counterparts.clear();
+        }
         self.counterparts.insert(key, found.clone());
         Ok(found)
     }
@@ -200,39 +266,14 @@ impl Encoder {
             _ if wanted.is_none() => return Ok(None),
             _ => {}
         }
-        let Some(subject) = self.latest().await?.map(|latest| latest.subject.clone()) else {
-            return Ok(None);
-        };
-        let path = format!("/subjects/{}/versions", path_segment(&subject));
-        let versions = registry.request("GET", &path, None).await.map_err(failed)?;
-        for version in versions
-            .as_array()
-            .into_iter()
-            .flatten()
-            .rev()
-            .filter_map(serde_json::Value::as_i64)
-        {
-            let (name, selector) = (SubjectName::Explicit(subject.clone()), Selector::Version(version as i32));
-            let found = registry
-                .resolve(&self.topic, self.part.in_registry(), name, selector)
-                .await
-                .map_err(failed)?;
-            if is_wanted(&found.schema) {
-                return Ok(Some((SchemaId::Id(found.id), found.schema.clone())));
-            }
-        }
-        Ok(None)
+        let found = self.versions().await?.iter().find(|version| is_wanted(&version.schema));
+        Ok(found.map(|found| (SchemaId::Id(found.id), found.schema.clone())))
     }
 }
 
 fn encode_with(schema: &Registered, json: &str, message: Option<&str>) -> Result<Bytes, String> {
     let encoded = schema.encode(json, JsonStyle::Plain, message).map(Bytes::from);
     encoded.map_err(|error| format!("it does not match version {} of {}: {error}", schema.version, schema.subject))
-}
-
-/// A Protobuf schema may have several messages.
-fn message_name(schema: &Schema, payload: &[u8]) -> Option<String> {
-    schema.type_name(payload).filter(|_| schema.kind() == SchemaType::Protobuf)
 }
 
 fn restore_without_schema(json: &str, stored: &Bytes, format: &str) -> Result<Option<Bytes>, String> {

@@ -23,6 +23,7 @@ struct Described<'a> {
     encoding: Option<Item<'a>>,
     bytes: Option<Item<'a>>,
     schema: Option<Item<'a>>,
+    message: Option<Item<'a>>,
     format: Option<Item<'a>>,
 }
 
@@ -72,6 +73,7 @@ impl<'a> Described<'a> {
             "_encoding" => Some(&mut self.encoding),
             "_bytes" => Some(&mut self.bytes),
             "_schema" => Some(&mut self.schema),
+            "_message" => Some(&mut self.message),
             "_format" => Some(&mut self.format),
             _ => None,
         }
@@ -87,6 +89,7 @@ impl<'a> Described<'a> {
                 Stored {
                     bytes: base64(bytes, &format!("{name}_bytes"))?,
                     fingerprint: self.schema.map(|schema| schema.text().into_owned()),
+                    message: self.message.map(|message| message.text().into_owned()),
                     format: self.format.map(|format| format.text().into_owned()),
                 },
             ),

@@ -17,6 +17,7 @@ fn options(format: Format, key_field: Option<&str>) -> Options {
         key_field: key_field.map(str::to_owned),
         keeps_partition: false,
         keeps_time: false,
+        is_compacted: false,
     }
 }
 
@@ -94,6 +95,24 @@ fn a_bad_line_is_named_with_its_cause() {
         let error = pairs(format, None, input).unwrap_err();
         assert!(error.contains(expected), "{input}: {error}");
     }
+}
+
+#[test]
+fn an_older_record_from_another_partition_replaces_no_value_of_a_compacted_topic() {
+    let line = |(partition, time, value)| format!("{{\"partition\":{partition},\"timestamp\":{time},\"key\":\"k\",\"value\":{value}}}\n");
+    let lines = [(0, 9, "1"), (0, 8, "2"), (1, 5, "3"), (1, 7, "null"), (1, 9, "4")]
+        .map(line)
+        .concat();
+    let values = |is_compacted| {
+        let options = Options {
+            is_compacted,
+            ..options(Format::Jsonl, None)
+        };
+        let records = import(options, lines.as_bytes()).unwrap();
+        Vec::from_iter(records.into_iter().map(|record| record.value.unwrap_or_default()))
+    };
+    assert_eq!(values(true), ["1", "2", "4"]);
+    assert_eq!(values(false), ["1", "2", "3", "", "4"]);
 }
 
 #[test]

@@ -108,12 +108,13 @@ pub(super) async fn spread(caller: Caller, body: RequestBody) -> RestResult {
     let all = Stretches::from_iter(topic.partitions.iter().map(|partition| (partition.index, 0..i64::MAX)));
     let (origin, _permits) = admit(&caller, &topic, &all, IsolationLevel::ReadUncommitted, Extent::All).await?;
     let mut tombstones = Tombstones::new(origin);
-    tombstones.add(ProducerRecord {
+    let tombstone = ProducerRecord {
         partition: Some(record.partition),
         timestamp_ms: Some(record.timestamp_ms),
         headers: record.headers,
         ..ProducerRecord::new(topic.name, record.key, None)
-    });
+    };
+    tombstones.add(tombstone, Vec::new());
     let producer = caller.clients().producer().await?;
     let spread = tombstones.spread(producer).await;
     Ok(json(&spread.map_err(|error| RestError::unavailable(error.to_string()))?))

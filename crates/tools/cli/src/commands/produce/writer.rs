@@ -2,8 +2,10 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context;
+use bytes::Bytes;
 use clap::ValueEnum;
 use dohle_client::producer::partitioner::partition_for_key;
 use dohle_client::producer::{Delivery, ProduceError};
@@ -13,6 +15,8 @@ use dohle_records::tombstones::{Spread, Tombstones, is_unplaced_tombstone};
 use tokio::time::Instant;
 
 use crate::limits::{DELIVERIES_PENDING_MAX, FAILED_LINES_SHOWN_MAX};
+
+const ABORT_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Partitioner {
@@ -69,6 +73,10 @@ impl Writer {
         })
     }
 
+    pub(super) fn is_uncommitted(&self) -> bool {
+        matches!(self.transaction, Some(Transaction::Open | Transaction::Committing))
+    }
+
     pub(super) fn sent(&self) -> u64 {
         self.sent
     }
@@ -77,7 +85,7 @@ impl Writer {
         !self.failures.is_empty()
     }
 
-    pub(super) async fn send(&mut self, line: u64, mut record: ProducerRecord) -> anyhow::Result<()> {
+    pub(super) async fn send(&mut self, line: u64, mut record: ProducerRecord, other_keys: Vec<Bytes>) -> anyhow::Result<()> {
         let is_tombstone = is_unplaced_tombstone(&record);
         if let (None, Some(key)) = (record.partition, &record.key) {
             record.partition = Some(match self.partitioner {
@@ -90,7 +98,7 @@ impl Writer {
         self.pending.push_back((line, delivery));
         (self.sent, self.last_line) = (self.sent + 1, line);
         if let Some(tombstone) = tombstone {
-            self.tombstones.add(tombstone);
+            self.tombstones.add(tombstone, other_keys);
         }
         Ok(())
     }
@@ -134,13 +142,8 @@ impl Writer {
     }
 
     async fn spread_tombstones(&mut self) -> anyhow::Result<()> {
-        let spread = match self.tombstones.spread(&self.producer).await {
-            // There is no other partition.
-            Err(_) if self.partitions == 1 => Spread::default(),
-            spread => spread.context(
-                "The deleted keys may remain in other partitions. Run the command again, or name each partition and use --keep partition",
-            )?,
-        };
+        let spread = self.tombstones.spread(&self.producer).await;
+        let spread = spread.context("The deleted keys may remain in other partitions until the command succeeds")?;
         self.spread.copies += spread.copies;
         self.spread.unknown_keys += spread.unknown_keys;
         Ok(())
@@ -151,7 +154,7 @@ impl Writer {
         let ended = self.complete(is_whole).await;
         if self.transaction == Some(Transaction::Open) {
             // Otherwise it times out.
-            let _ = self.producer.abort_transaction().await;
+            let _ = tokio::time::timeout(ABORT_WAIT, self.producer.abort_transaction()).await;
         }
         ended
     }
@@ -178,15 +181,22 @@ impl Writer {
 
     /// The lines that failed, and how many were written.
     pub(super) fn report(&self, is_whole: bool) -> Vec<String> {
-        let mut lines = Vec::from_iter(self.failures.iter().map(|(line, error)| format!("Line {line}: {error}")));
+        // In a transaction, one failure causes the others.
+        let shown = if self.transaction.is_some() { 1 } else { FAILED_LINES_SHOWN_MAX };
+        let mut lines = Vec::from_iter(
+            self.failures
+                .iter()
+                .take(shown)
+                .map(|(line, error)| format!("Line {line}: {error}")),
+        );
         let (topic, records) = (&self.topic, counted(self.written, "record"));
         lines.push(match self.transaction {
             Some(Transaction::Open) => format!("Wrote no record to {topic}: the transaction was not committed."),
             Some(Transaction::Committing) => format!("Either all {records} are in {topic}, or none. `dohle consume` shows which."),
             _ if self.written < self.sent => format!(
-                "Wrote {records} to {topic}. {} more, up to line {}, were refused or not acknowledged. No later line was sent.",
-                self.sent - self.written,
-                self.last_line
+                "Wrote {records} to {topic}: those up to line {}, except {} that failed. Lines behind a failed one may be among them.",
+                self.last_line,
+                self.sent - self.written
             ),
             _ if is_whole || self.sent == 0 => format!("Wrote {records} to {topic}."),
             _ => format!("Wrote {records} to {topic}, up to line {}.", self.last_line),
