@@ -13,7 +13,7 @@ fuzz_target!(|bytes: &[u8]| {
     for format in [Format::Value, Format::Jsonl, Format::Csv] {
         let options = Options {
             format,
-            key_field: (bytes.len() % 2 == 0).then(|| "a.id".to_owned()),
+            key_field: bytes.len().is_multiple_of(2).then(|| "a.id".to_owned()),
             keeps_partition: false,
             keeps_time: false,
             is_compacted: true,
