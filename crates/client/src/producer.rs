@@ -3,7 +3,7 @@
 //! `send` puts a record into the [`accumulator`]; one [`sender`] task takes batches that are due, numbers them, hands them to one
 //! task per node and judges the answers. Ordering and numbering of one partition live in `partition_queue`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -29,7 +29,7 @@ mod sender;
 mod transactions;
 
 use accumulator::Accumulator;
-pub use delivery::{Delivery, RecordMetadata};
+pub use delivery::{Delivery, DeliveryRun, RecordMetadata};
 use partitioner::{Partitioner, StickyPartition, partition_for_key, round_robin_partition};
 use transactions::Transactions;
 pub use transactions::{SOFTWARE_THAT_RETURNS, TransactionError};
@@ -113,7 +113,7 @@ pub struct Producer {
     config: Arc<ProducerConfig>,
     accumulator: Arc<Accumulator>,
     transactions: Option<Arc<Transactions>>,
-    sticky: Mutex<HashMap<Arc<str>, StickyPartition>>,
+    sticky: Mutex<BTreeMap<Arc<str>, StickyPartition>>,
     partitioner: Partitioner,
     /// Records that [`Partitioner::RoundRobin`] has placed, by topic.
     round_robin: Mutex<HashMap<Arc<str>, usize>>,
@@ -138,7 +138,7 @@ impl Producer {
             config,
             accumulator,
             transactions,
-            sticky: Mutex::new(HashMap::new()),
+            sticky: Mutex::default(),
             partitioner: Partitioner::default(),
             round_robin: Mutex::default(),
             sender,
@@ -168,13 +168,14 @@ impl Producer {
                 max: self.config.request_bytes_max,
             });
         }
-        let partition = match self.choose_partition(&record, size) {
+        let choose = || self.choose_partition(self.cluster.metadata().topic(&record.topic)?, &record, size);
+        let partition = match choose() {
             Some(chosen) => chosen?,
             None => {
                 self.cluster
                     .wait_for_topic(&record.topic, self.config.create_topics, self.config.block_max)
                     .await?;
-                self.choose_partition(&record, size).ok_or(ProduceError::Closed)??
+                choose().ok_or(ProduceError::Closed)??
             }
         };
         let tp = TopicPartition {
@@ -186,11 +187,26 @@ impl Producer {
             .await
     }
 
-    /// `None` while nothing is known about the topic.
-    fn choose_partition(&self, record: &ProducerRecord, size: usize) -> Option<Result<i32, ProduceError>> {
-        let metadata = self.cluster.metadata();
-        let topic = metadata.topic(&record.topic).filter(|topic| !topic.partitions.is_empty())?;
-        let partitions = topic.partitions.len();
+    /// Queues the first of these records, as many as belong to one topic and need no wait. That costs much less than a call for each.
+    ///
+    /// Returns their deliveries in order. Pass the next record to [`Producer::send`], which waits for it, or returns its error.
+    pub fn send_ready(&self, records: &[ProducerRecord]) -> Vec<DeliveryRun> {
+        let (metadata, now_ms) = (self.cluster.metadata(), now_ms());
+        let Some(topic) = records.first().and_then(|first| metadata.topic(&first.topic)) else {
+            return Vec::new();
+        };
+        let placed = records.iter().map_while(|record| {
+            let size = batch::batch_bytes_of(record);
+            let is_valid = size <= self.config.request_bytes_max && record.topic == topic.name;
+            let partition = is_valid.then(|| self.choose_partition(topic, record, size))??.ok()?;
+            Some((partition, record, size))
+        });
+        self.accumulator.append_ready(&topic.name, placed, now_ms)
+    }
+
+    /// `None` while the topic's partitions are not known.
+    fn choose_partition(&self, topic: &Topic, record: &ProducerRecord, size: usize) -> Option<Result<i32, ProduceError>> {
+        let partitions = Some(topic.partitions.len()).filter(|count| *count > 0)?;
         Some(match (record.partition, &record.key) {
             (Some(partition), _) if usize::try_from(partition).is_ok_and(|p| p < partitions) => Ok(partition),
             (Some(partition), _) => Err(ProduceError::NoSuchPartition {
@@ -209,10 +225,11 @@ impl Producer {
 
     fn stick(&self, topic: &Topic, size: usize) -> i32 {
         let mut sticky = self.sticky.lock();
-        sticky
-            .entry(topic.name.clone())
-            .or_default()
-            .next(topic, size, self.config.batch_bytes)
+        let next = |sticky: &mut StickyPartition| sticky.next(topic, size, self.config.batch_bytes);
+        match sticky.get_mut(&topic.name) {
+            Some(known) => next(known),
+            None => next(sticky.entry(topic.name.clone()).or_default()),
+        }
     }
 
     /// Sends all queued records without lingering, and waits until none is outstanding. Cancel-safe.

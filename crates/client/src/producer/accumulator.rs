@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::batch::Batch;
-use super::delivery::{Ack, Delivery};
+use super::delivery::{Ack, Completion, Delivery, DeliveryRun};
 use super::partition_queue::{News, PartitionQueue};
 use super::transactions::Transactions;
 use super::{ProduceError, ProducerRecord};
@@ -64,16 +64,15 @@ impl Accumulator {
             space_freed.as_mut().enable();
             {
                 let mut state = self.state.lock();
-                if state.closed {
-                    return Err(ProduceError::Closed);
-                }
-                // Here, so that whoever ends the transaction after this waits for the record.
-                if let Some(transactions) = &self.transactions {
-                    transactions.state.lock().check_open()?;
-                }
-                // A record larger than the whole buffer is let through alone.
-                if state.buffered_bytes == 0 || state.buffered_bytes + size <= self.config.buffer_bytes {
-                    return Ok(self.push(&mut state, tp, record, timestamp_ms));
+                self.check_open(&state)?;
+                if self.has_space(&state, size) {
+                    let (completion, index) = self.push(&mut state, &tp, record, timestamp_ms, |_| true);
+                    return Ok(Delivery {
+                        completion: completion.expect("it was asked for"),
+                        index,
+                        partition: tp,
+                        timestamp_ms,
+                    });
                 }
             }
             self.work.notify_one();
@@ -86,9 +85,62 @@ impl Accumulator {
         }
     }
 
-    fn push(&self, state: &mut State, partition: TopicPartition, record: &ProducerRecord, timestamp_ms: i64) -> Delivery {
+    /// Appends records, each with its partition and size, until one would have to wait or would fail.
+    pub(super) fn append_ready<'a>(
+        &self,
+        topic: &Arc<str>,
+        records: impl Iterator<Item = (i32, &'a ProducerRecord, usize)>,
+        now_ms: i64,
+    ) -> Vec<DeliveryRun> {
+        let (mut state, mut runs) = (self.state.lock(), Vec::<DeliveryRun>::new());
+        if self.check_open(&state).is_err() {
+            return runs;
+        }
+        let mut tp = TopicPartition::new(topic.clone(), 0);
+        for (partition, record, size) in records {
+            if !self.has_space(&state, size) {
+                break;
+            }
+            tp.partition = partition;
+            let is_new = |completion: &Arc<Completion>| runs.last().is_none_or(|run| !Arc::ptr_eq(&run.completion, completion));
+            match self.push(&mut state, &tp, record, record.timestamp_ms.unwrap_or(now_ms), is_new) {
+                (Some(completion), index) => runs.push(DeliveryRun {
+                    completion,
+                    indexes: index..index + 1,
+                }),
+                (None, _) => runs.last_mut().expect("it has the same batch").indexes.end += 1,
+            }
+        }
+        runs
+    }
+
+    /// Under the lock, so that whoever ends the transaction after this waits for the record.
+    fn check_open(&self, state: &State) -> Result<(), ProduceError> {
+        if state.closed {
+            return Err(ProduceError::Closed);
+        }
+        if let Some(transactions) = &self.transactions {
+            transactions.state.lock().check_open()?;
+        }
+        Ok(())
+    }
+
+    /// A record larger than the whole buffer is let through alone.
+    fn has_space(&self, state: &State, size: usize) -> bool {
+        state.buffered_bytes == 0 || state.buffered_bytes + size <= self.config.buffer_bytes
+    }
+
+    /// Returns the completion of the record's batch if it `is_wanted`, and the record's index in it.
+    fn push(
+        &self,
+        state: &mut State,
+        partition: &TopicPartition,
+        record: &ProducerRecord,
+        timestamp_ms: i64,
+        is_wanted: impl FnOnce(&Arc<Completion>) -> bool,
+    ) -> (Option<Arc<Completion>>, u32) {
         let (linger, was_urgent) = self.linger(state);
-        let queue = match state.queues.get_mut(&partition) {
+        let queue = match state.queues.get_mut(partition) {
             Some(queue) => queue,
             None => state.queues.entry(partition.clone()).or_default(),
         };
@@ -96,16 +148,11 @@ impl Accumulator {
         let (batch, index, news) = queue.append(record, timestamp_ms, self.config.batch_bytes, self.config.compression);
         let grown = if index == 0 { batch.bytes } else { batch.bytes - before };
         let created = batch.created;
-        let delivery = Delivery {
-            completion: batch.completion.clone(),
-            index,
-            partition,
-            timestamp_ms,
-        };
+        let completion = is_wanted(&batch.completion).then(|| batch.completion.clone());
         state.buffered_bytes += grown;
         state.outstanding += usize::from(index == 0);
         let is_urgent = self.linger(state).1;
-        if news == News::Opened && !is_urgent && !linger.is_zero() && !self.must_add_to_transaction(&delivery.partition) {
+        if news == News::Opened && !is_urgent && !linger.is_zero() && !self.must_add_to_transaction(partition) {
             if state.lingers_until.is_none() {
                 state.lingers_until = Some(created + linger);
                 self.lingering.notify_one();
@@ -113,7 +160,7 @@ impl Accumulator {
         } else if news != News::None || is_urgent != was_urgent {
             self.work.notify_one();
         }
-        delivery
+        (completion, index)
     }
 
     fn must_add_to_transaction(&self, partition: &TopicPartition) -> bool {

@@ -1,5 +1,6 @@
 //! Reports the outcome of a batch to the senders of its records.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -54,6 +55,23 @@ impl Completion {
         self.changed.notify_waiters();
     }
 
+    /// Waits until `look` finds something.
+    async fn until<T>(&self, look: impl Fn() -> Option<T>) -> T {
+        // Most of a batch is asked for when the batch is done already.
+        if let Some(found) = look() {
+            return found;
+        }
+        loop {
+            let changed = self.changed.notified();
+            tokio::pin!(changed);
+            changed.as_mut().enable();
+            if let Some(found) = look() {
+                return found;
+            }
+            changed.await;
+        }
+    }
+
     fn of_record(&self, index: u32) -> Option<(Result<Ack, ProduceError>, Instant)> {
         let parts = self.parts.lock();
         let (part, offset_delta) = parts.iter().find_map(|part| match &part.indexes {
@@ -83,19 +101,7 @@ pub struct Delivery {
 impl Delivery {
     /// Waits until the record is delivered or has failed.
     pub async fn wait(&self) -> Result<RecordMetadata, ProduceError> {
-        // Most of a batch is asked for when the batch is done already.
-        if let Some(outcome) = self.outcome() {
-            return outcome;
-        }
-        loop {
-            let changed = self.completion.changed.notified();
-            tokio::pin!(changed);
-            changed.as_mut().enable();
-            if let Some(outcome) = self.outcome() {
-                return outcome;
-            }
-            changed.await;
-        }
+        self.completion.until(|| self.outcome()).await
     }
 
     /// When the outcome became known.
@@ -115,5 +121,46 @@ impl Delivery {
                 self.timestamp_ms
             },
         }))
+    }
+}
+
+/// The pending outcome of consecutive records that went into one batch.
+#[derive(Debug)]
+pub struct DeliveryRun {
+    pub(super) completion: Arc<Completion>,
+    pub(super) indexes: Range<u32>,
+}
+
+/// A run of one record.
+impl From<Delivery> for DeliveryRun {
+    fn from(delivery: Delivery) -> DeliveryRun {
+        DeliveryRun {
+            completion: delivery.completion,
+            indexes: delivery.index..delivery.index + 1,
+        }
+    }
+}
+
+impl DeliveryRun {
+    pub fn record_count(&self) -> usize {
+        self.indexes.len()
+    }
+
+    /// Waits until all are delivered or have failed, and returns the [failures](DeliveryRun::failures).
+    pub async fn wait(&self) -> Vec<(usize, ProduceError)> {
+        self.completion.until(|| self.failures()).await
+    }
+
+    /// The records that have failed, by their position in the run, once the outcome of all is known.
+    pub fn failures(&self) -> Option<Vec<(usize, ProduceError)>> {
+        let is_written_whole = |part: &Part| part.indexes.is_none() && part.outcome.is_ok();
+        if self.completion.parts.lock().first().map(is_written_whole)? {
+            return Some(Vec::new());
+        }
+        let mut failures = Vec::new();
+        for (position, index) in self.indexes.clone().enumerate() {
+            failures.extend(self.completion.of_record(index)?.0.err().map(|error| (position, error)));
+        }
+        Some(failures)
     }
 }

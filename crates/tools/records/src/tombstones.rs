@@ -107,6 +107,12 @@ impl Tombstones {
         self.due = self.due.into_iter().chain([Instant::now() + wait]).min();
     }
 
+    /// Drops the tombstones among these records, which were not sent after all.
+    pub fn forget(&mut self, records: impl Iterator<Item = ProducerRecord>) {
+        let keys = HashSet::<Bytes>::from_iter(records.filter(|record| record.value.is_none()).filter_map(|record| record.key));
+        self.by_key.retain(|_, pending| !keys.contains(&pending.written_key));
+    }
+
     /// When to call [`Tombstones::spread`], if the input goes on until then.
     pub fn due(&self) -> Option<Instant> {
         self.due

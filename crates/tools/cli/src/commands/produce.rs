@@ -177,7 +177,7 @@ async fn send_lines(
             }
             if let Some(record) = importer.read(line).await? {
                 destination.check_size(importer.line_number(), &record)?;
-                writer.send(importer.line_number(), record, importer.take_other_keys()).await?;
+                writer.add(importer.line_number(), record, importer.take_other_keys());
             }
         }
         writer.keep_up().await?;

@@ -8,7 +8,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use clap::ValueEnum;
 use dohle_client::producer::partitioner::partition_for_key;
-use dohle_client::producer::{Delivery, ProduceError};
+use dohle_client::producer::{DeliveryRun, ProduceError};
 use dohle_client::{Producer, ProducerRecord};
 use dohle_records::scan::Origin;
 use dohle_records::tombstones::{Spread, Tombstones, is_unplaced_tombstone};
@@ -32,8 +32,12 @@ pub(super) struct Writer {
     partitioner: Partitioner,
     partitions: usize,
     transaction: Option<Transaction>,
-    /// With their lines, in the order of the input.
-    pending: VecDeque<(u64, Delivery)>,
+    /// Records that are not yet with the producer, from the last block of input.
+    unsent: Vec<ProducerRecord>,
+    /// In the order of the input.
+    pending: VecDeque<DeliveryRun>,
+    /// The line of each pending record, and then of each unsent one.
+    lines: VecDeque<u64>,
     sent: u64,
     last_line: u64,
     written: u64,
@@ -64,7 +68,9 @@ impl Writer {
             partitions: origin.topic.partitions.len(),
             tombstones: Tombstones::new(origin),
             transaction: is_atomic.then_some(Transaction::Open),
+            unsent: Vec::new(),
             pending: VecDeque::new(),
+            lines: VecDeque::new(),
             sent: 0,
             last_line: 0,
             written: 0,
@@ -85,7 +91,8 @@ impl Writer {
         !self.failures.is_empty()
     }
 
-    pub(super) async fn send(&mut self, line: u64, mut record: ProducerRecord, other_keys: Vec<Bytes>) -> anyhow::Result<()> {
+    /// [`Writer::keep_up`] or [`Writer::end`] sends it.
+    pub(super) fn add(&mut self, line: u64, mut record: ProducerRecord, other_keys: Vec<Bytes>) {
         let is_tombstone = is_unplaced_tombstone(&record);
         if let (None, Some(key)) = (record.partition, &record.key) {
             record.partition = Some(match self.partitioner {
@@ -93,19 +100,41 @@ impl Writer {
                 Partitioner::Crc32 => (crc32fast::hash(key) as usize % self.partitions) as i32,
             });
         }
-        let tombstone = is_tombstone.then(|| record.clone());
-        let delivery = self.producer.send(record).await.with_context(|| format!("Line {line}"))?;
-        self.pending.push_back((line, delivery));
-        (self.sent, self.last_line) = (self.sent + 1, line);
-        if let Some(tombstone) = tombstone {
-            self.tombstones.add(tombstone, other_keys);
+        if is_tombstone {
+            self.tombstones.add(record.clone(), other_keys);
+        }
+        self.unsent.push(record);
+        self.lines.push_back(line);
+    }
+
+    /// Cancel-safe. After an error, the records from the failed one on are dropped.
+    async fn send(&mut self) -> anyhow::Result<()> {
+        while !self.unsent.is_empty() {
+            let first = self.lines.len() - self.unsent.len();
+            let mut runs = self.producer.send_ready(&self.unsent);
+            if runs.is_empty() {
+                match self.producer.send(self.unsent[0].clone()).await {
+                    Ok(delivery) => runs.push(delivery.into()),
+                    Err(error) => {
+                        let error = anyhow::Error::from(error).context(format!("Line {}", self.lines[first]));
+                        self.lines.truncate(first);
+                        self.tombstones.forget(self.unsent.drain(..));
+                        return Err(error);
+                    }
+                }
+            }
+            let count: usize = runs.iter().map(DeliveryRun::record_count).sum();
+            self.unsent.drain(..count);
+            self.pending.extend(runs);
+            (self.sent, self.last_line) = (self.sent + count as u64, self.lines[first + count - 1]);
         }
         Ok(())
     }
 
     /// Call it between blocks of lines. Bounds what is pending, and notices new partitions.
     pub(super) async fn keep_up(&mut self) -> anyhow::Result<()> {
-        while self.pending.len() > DELIVERIES_PENDING_MAX || self.pending.front().is_some_and(|(_, first)| first.outcome().is_some()) {
+        self.send().await?;
+        while self.lines.len() > DELIVERIES_PENDING_MAX || self.pending.front().is_some_and(|first| first.failures().is_some()) {
             self.settle_first().await;
         }
         if let Some(topic) = self.producer.cluster().metadata().topic(&self.topic) {
@@ -132,12 +161,13 @@ impl Writer {
     }
 
     async fn settle_first(&mut self) {
-        let Some((line, delivery)) = self.pending.front() else { return };
-        match delivery.wait().await {
-            Ok(_) => self.written += 1,
-            Err(error) if self.failures.len() < FAILED_LINES_SHOWN_MAX => self.failures.push((*line, error)),
-            Err(_) => {}
-        }
+        let Some(run) = self.pending.front() else { return };
+        let failures = run.wait().await;
+        self.written += (run.record_count() - failures.len()) as u64;
+        let failures = failures.into_iter().take(FAILED_LINES_SHOWN_MAX - self.failures.len());
+        self.failures
+            .extend(failures.map(|(position, error)| (self.lines[position], error)));
+        self.lines.drain(..run.record_count());
         self.pending.pop_front();
     }
 
@@ -163,6 +193,7 @@ impl Writer {
         if self.transaction.is_some() && !is_whole {
             return Ok(());
         }
+        let sent = self.send().await;
         self.producer.flush().await;
         while !self.pending.is_empty() {
             self.settle_first().await;
@@ -171,6 +202,7 @@ impl Writer {
             return Ok(());
         }
         self.spread_tombstones().await?;
+        sent?;
         if self.transaction.is_some() {
             self.transaction = Some(Transaction::Committing);
             self.producer.commit_transaction().await.context("The commit failed")?;
