@@ -26,4 +26,7 @@ def test_the_id_of_a_lost_schema_is_not_issued_again(own: Any, tmp_path: Path, f
     accept = ("accept-loss", "--bootstrap-server", node.address, "--execute", *flags)
     poll("the scrub finds the damage", lambda: "Accepted." in dohle(*accept).stdout, 60)
     assert [registry.register(f"s{number}", numbered(number)) for number in (4, 5)] == [4, 5]
+    # The registry may have read the earlier records before they were deleted.
+    node.stop()
+    node.start()
     assert registry.json("GET", "/subjects") == (["s4", "s5"] if flags else ["s1", "s2", "s4", "s5"])
