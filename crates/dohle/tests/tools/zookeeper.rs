@@ -106,7 +106,7 @@ fn the_shell_has_the_commands_of_zookeepers_own() {
         (&["delete", "/a"], "Node not empty: /a"),
         (&["delete", "-v", "7", "/a/c"], "version No is not valid : /a/c"),
         (&["ls", "-q", "/"], "Unrecognized option: -q"),
-        (&["set", "/a"], "set [-s] [-v version] path data"),
+        (&["set", "/a"], "set [-s] [-v version] [-b] path data"),
         (&["get", "a"], "'a' is not a valid znode path"),
     ] {
         let refused = shell(command).failed();
