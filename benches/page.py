@@ -154,8 +154,8 @@ class Page:
         )
         self.records = Table(
             "`dohle produce` and `dohle consume`",
-            "Each tool has its defaults, writes a file of two million lines of 100 bytes to one node, and reads them to a file. The time "
-            "includes its start.",
+            "Each tool has its defaults, writes two million lines of 100 bytes without keys, and reads them to a file. The time "
+            "includes its start. The one node has `flush.policy=os`.",
         )
         self.alone = Table("Other measurements", "These are not compared with another product.")
         self.floor = Table("Write designs of the floor", "Each way of writing that the floor has, beside Dohle with `flush.policy=commit`.")
