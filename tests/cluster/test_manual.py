@@ -25,7 +25,7 @@ from harness.changes import example_changes
 from harness.consumer_thread import ConsumerThread
 from harness.journal import JOURNAL, SMALL_JOURNAL_BYTES
 from harness.load import QUIET
-from harness.manual import TIMEOUT_S, Machine, Page, Process, Site, blocks_of, check_stays_in_test, wait_until
+from harness.manual import TIMEOUT_S, Machine, Page, Process, Script, Site, blocks_of, check_stays_in_test, wait_until
 from harness.node import ROOT
 from harness.polling import poll
 from harness.search import Search
@@ -154,7 +154,13 @@ def wait_until_healthy(site: Site) -> None:
 def readme(page: Page, site: Site) -> None:
     one = site["one"]
     node = one.start(page["cargo quick start"]).wait_for()
-    one.start(page["kafka-topics.sh"], stdin="a typed line\n").wait_for("a typed line").stop(signal.SIGKILL)
+    typed = page["dohle produce"]
+    export, *tools = typed.splitlines()
+    check_quick_build_is_used(one, export)
+    # The node has another port than the tools' default, so they need its address.
+    addressed = Script("".join(f"{tool} --bootstrap-server localhost:9092\n" for tool in tools))
+    addressed.sample = typed.sample
+    one.run(addressed)
     node.stop()
     consumed = 0
     # The second run finds the topic, the schema and the group of the first.
@@ -191,14 +197,14 @@ def check_quick_build_is_used(machine: Machine, commands: str) -> None:
     built = machine.folder / "target/quick/dohle"
     built.parent.mkdir(parents=True)
     built.touch(0o755)
-    found = machine.run(f"({' && '.join(commands.splitlines())} && ls -A && command -v dohle)")
+    found = machine.run(f"({' && '.join(commands.splitlines())} && command -v dohle)")
     assert Path(found.strip()).samefile(built)
 
 
 @scenario("docs/getting-started/quickstart.md")
 def quickstart(page: Page, site: Site) -> None:
     one = site["one"]
-    check_quick_build_is_used(one, page["export PATH"])
+    check_quick_build_is_used(one, page["export PATH"] + 'test -z "$(ls -A)"')
     node = one.start(page["dohle start"]).wait_for().wait_for_sample()
     one.run(page["--create --topic events"])
     one.run(page["console-consumer"])

@@ -23,9 +23,9 @@ def test_the_output_is_real(tmp_path: Path, page: str) -> None:
     block.sample.check(subprocess.check_output(["sh", "-c", block.text], env=variables, text=True, stderr=subprocess.STDOUT))
 
 
-@pytest.mark.parametrize(("page", "language"), [("README.md", "python"), *((GUIDE, language) for language in EXAMPLES)])
-def test_the_code_is_from_the_tested_examples(page: str, language: str) -> None:
-    [block] = [block for block in blocks_of(page) if block.language == language and "@DynamicPropertySource" not in block.text]
+@pytest.mark.parametrize("language", EXAMPLES)
+def test_the_code_is_from_the_tested_examples(language: str) -> None:
+    [block] = [block for block in blocks_of(GUIDE) if block.language == language and "@DynamicPropertySource" not in block.text]
     assert block.text.removesuffix("}\n") in (ROOT / "examples" / EXAMPLES[language]).read_text()
 
 

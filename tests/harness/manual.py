@@ -227,10 +227,10 @@ class Machine:
 
         return self._run_command(last, with_stderr, check=check, status=status)
 
-    def start(self, script: str, stdin: str = "") -> Process:
-        """Leaves the last command running. Those before it get `stdin`."""
+    def start(self, script: str) -> Process:
+        """Leaves the last command running."""
         *others, last = COMMAND.findall(script)
-        before = "".join(self._run_command(command, with_stderr=True, stdin=stdin) for command in others)
+        before = "".join(self._run_command(command, with_stderr=True) for command in others)
         log = self.folder / f"process-{len(self.site.processes)}/log"
         log.parent.mkdir()
         with log.open("wb") as output:
@@ -246,9 +246,7 @@ class Machine:
         self.site.processes.append(Process(popen, log, lambda printed: self._check_sample(script, before + printed)))
         return self.site.processes[-1]
 
-    def _run_command(
-        self, command: str, with_stderr: bool, stdin: str = "", check: Callable[[str], None] | None = None, status: int = 0
-    ) -> str:
+    def _run_command(self, command: str, with_stderr: bool, check: Callable[[str], None] | None = None, status: int = 0) -> str:
         if command.startswith("export "):
             name, _, value = shlex.split(command)[1].partition("=")
             self.site.variables[name] = self.localize(value)
@@ -260,7 +258,7 @@ class Machine:
                 shell,
                 cwd=self.folder,
                 env=self._environment(),
-                input=stdin,
+                input="",
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT if with_stderr else subprocess.PIPE,
                 text=True,
