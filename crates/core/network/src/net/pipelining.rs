@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_writes_of_one_api_overlap() {
+    fn only_writes_of_one_api_and_pipelined_fetches_overlap() {
         use ApiKey::{Fetch, ListOffsets, OffsetCommit, OffsetFetch, Produce};
         for (previous, next, expected) in [
             (Produce, Produce, true),
