@@ -440,6 +440,7 @@ def disks(page: Page, site: Site) -> None:
     two.run("dohle topics --bootstrap-server $B --create --topic clicks --replica-assignment 2")
     two.run("echo lost | dohle console-producer --bootstrap-server $B --topic clicks")
     two.start(f"dohle server-stop --data-dir /var/lib/dohle\nrm -r /var/lib/dohle/clicks-0\n{START}").wait_for()
+    two.run(page["dohle status"], status=1)
     two.run(page["accept-loss"])
     wait_until_healthy(site)
 
