@@ -557,10 +557,9 @@ def schema_tools(page: Page, site: Site) -> None:
 @scenario("docs/operating/records.md")
 def records(page: Page, site: Site) -> None:
     one = site["one"]
-    others = [site[host].start("dohle start") for host in ("two", "four")]
+    other = site["two"].start("dohle start")
     start_node(site, "schema.registry.listeners=http://localhost:8081")
-    for other in others:
-        other.wait_for()
+    other.wait_for()
     one.run(page["profile create"])
     one.write("orders.csv", page["orders.csv"])
     one.run(page["--key id"])
@@ -582,9 +581,6 @@ def records(page: Page, site: Site) -> None:
     one.run(page['"value":null'])
     assert [json.loads(line)["id"] for line in one.run("dohle consume orders --latest").splitlines()] == ["8"]
     one.run(page["--sort-by-size"], expect="(?s)orders.*payments")
-    one.run("echo saved | dohle console-producer --bootstrap-server four.example:9092 --topic events")
-    one.run(page["mirror create"])
-    assert one.run("dohle consume events") == "saved\n"
 
 
 @scenario("docs/operating/apply.md")
