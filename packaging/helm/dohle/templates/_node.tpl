@@ -142,9 +142,12 @@ server.properties: {{ printf "%s\n" (include "dohle.properties" . | trim) | b64e
 {{- end }}
 {{- /* A later change of `replicas` leaves these alone. */}}
 {{- $factor := min 3 .Values.controllers }}
-{{- $settings := dict "default.replication.factor" $factor "min.insync.replicas" (min 2 $factor) "metrics.kafka.names" "jmx" }}
-{{- range list "offsets.topic" "transaction.state.log" "share.coordinator.state.topic" }}
+{{- $settings := dict "metrics.kafka.names" "jmx" }}
+{{- if gt $factor 1 }}
+{{- $_ := set $settings "min.insync.replicas" 2 }}
+{{- range list "default" "offsets.topic" "transaction.state.log" "share.coordinator.state.topic" }}
 {{- $_ := set $settings (printf "%s.replication.factor" .) $factor }}
+{{- end }}
 {{- end }}
 {{- if eq (include "dohle.balancesByDefault" .) "true" }}
 {{- $_ := set $settings "cluster.balancer.mode" "continuous" }}
