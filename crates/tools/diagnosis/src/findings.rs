@@ -270,6 +270,8 @@ pub static NO_SPARE_VOTER: Kind = notice(
     "The controller quorum tolerates no failure",
     "run three voters; see \"Add or remove a controller\" in docs/operating/nodes.md",
 );
+pub static SINGLE_REPLICA: Kind =
+    notice("single_replica", "Topics that one lost disk would destroy", "").with_remedies(&[Remedy::AddReplicas]);
 pub static NO_SPARE_REPLICA: Kind =
     notice("no_spare_replica", "Topics whose writes tolerate no failure of a broker", "").with_remedies(&[Remedy::AddReplicas]);
 pub static NODE_IMPAIRED: Kind = fault(

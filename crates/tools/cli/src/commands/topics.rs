@@ -344,6 +344,7 @@ async fn topics_to_change(admin: &Admin, args: &TopicsArgs) -> anyhow::Result<Ve
             .split([',', '|'])
             .any(|is_set| is_set.trim() == name);
         match is_named {
+            true if args.replication_factor.is_some() && args.partitions.is_none() => {}
             true => eprintln!("WARNING: {name} is internal. Groups lose their offsets, or transactions their state, with this change."),
             false => eprintln!("Skipping the internal topic {name}: only its exact name selects it."),
         }

@@ -37,11 +37,18 @@ pub(super) fn elect_preferred(case: Case<'_>) -> Option<Outcome> {
 
 pub(super) fn add_replicas(case: Case<'_>) -> Option<Outcome> {
     let snapshot = case.snapshot;
-    let needed = snapshot.min_in_sync.get(&case.finding.named[0].what).copied().unwrap_or(1) + 1;
+    let topic = &case.finding.named[0].what;
+    let needed = snapshot.min_in_sync.get(topic).copied().unwrap_or(1) + 1;
     let brokers = snapshot.metadata.brokers.len() + snapshot.fenced.len();
     let first = if brokers < needed { "add a broker, and " } else { "" };
-    let text = format!("{first}give them more replicas than min.insync.replicas; see docs/operating/reassignment.md");
-    Some(Outcome::Advised(Step::text(text)))
+    let factor = needed.max(brokers.min(3));
+    // The tool takes a regular expression.
+    let pattern = quoted(&topic.replace('.', r"\."));
+    let command = format!("dohle topics {{server}} --alter --topic={pattern} --replication-factor {factor}");
+    Some(Outcome::Advised(Step::command(
+        format!("{first}give each of them more replicas"),
+        command,
+    )))
 }
 
 pub(super) fn free_space(case: Case<'_>) -> Option<Outcome> {

@@ -3,7 +3,9 @@
 use dohle_client::TopicPartition;
 use dohle_client::admin::fault_tolerance::{Racks, is_quorum_too_small};
 
-use crate::findings::{Findings, NO_SPARE_REPLICA, NO_SPARE_VOTER, RACK_SHARED, TOO_FEW_RACKS, TWO_VOTERS, VOTERS_SHARE_RACK};
+use crate::findings::{
+    Findings, NO_SPARE_REPLICA, NO_SPARE_VOTER, RACK_SHARED, SINGLE_REPLICA, TOO_FEW_RACKS, TWO_VOTERS, VOTERS_SHARE_RACK,
+};
 use crate::snapshot::ClusterSnapshot;
 
 pub(super) fn check(snapshot: &ClusterSnapshot, findings: &mut Findings) {
@@ -35,7 +37,11 @@ pub(super) fn check(snapshot: &ClusterSnapshot, findings: &mut Findings) {
                 });
             }
         }
-        if has_several_brokers && fewest_replicas <= min_in_sync {
+        if has_several_brokers && fewest_replicas == 1 {
+            findings.add(&SINGLE_REPLICA, || {
+                (topic.name.to_string(), "the replication factor is 1".to_owned())
+            });
+        } else if has_several_brokers && fewest_replicas <= min_in_sync {
             let reason = || format!("the replication factor is {fewest_replicas}, and min.insync.replicas is {min_in_sync}");
             findings.add(&NO_SPARE_REPLICA, || (topic.name.to_string(), reason()));
         }
@@ -102,6 +108,12 @@ mod tests {
         assert_eq!(found(&[1, 2, 3], &[1, 2, 4], &[]), [("rack_shared", Risk)]);
         assert_eq!(found(&[1, 2, 3], &[1, 2, 3, 4], &[3]), [("rack_shared", Risk)]);
         assert_eq!(found(&[1, 2, 4], &[1, 2, 3], &[]), [("voters_share_rack", Notice)]);
+    }
+
+    #[test]
+    fn a_topic_has_a_single_replica_until_another_has_arrived() {
+        assert_eq!(found(&[1, 2, 3], &[1], &[]), [("single_replica", Notice)]);
+        assert_eq!(found(&[1, 2, 3], &[1, 2, 3], &[2, 3]), [("single_replica", Notice)]);
     }
 
     #[test]

@@ -123,10 +123,12 @@ mod tests {
 
     fn reported(snapshot: &ClusterSnapshot, subject: Option<Subject>) -> Vec<String> {
         let findings = check_about(snapshot, subject).findings.into_iter();
-        let cases = findings.filter(|it| it.kind.name != "no_spare_replica").flat_map(|finding| {
-            let named = finding.named.into_iter();
-            named.map(move |case| format!("{}, {}: {}", finding.kind.name, case.what, case.reason))
-        });
+        let cases = findings
+            .filter(|it| !["no_spare_replica", "single_replica"].contains(&it.kind.name))
+            .flat_map(|finding| {
+                let named = finding.named.into_iter();
+                named.map(move |case| format!("{}, {}: {}", finding.kind.name, case.what, case.reason))
+            });
         cases.collect()
     }
 
