@@ -32,6 +32,7 @@ use crate::limits;
 use crate::liveness_log::LivenessLog;
 use crate::moved_cluster::RegistrationHold;
 use crate::mutations::Mutations;
+use crate::new_brokers::NewBrokers;
 use crate::peers::NodeConnections;
 use crate::{streams_topics, voters};
 
@@ -55,6 +56,7 @@ pub struct ControllerClient {
     pub(super) auto_creations: Arc<Semaphore>,
     pub(super) streams_topics: streams_topics::Attempts,
     registration_hold: RegistrationHold,
+    new_brokers: NewBrokers,
 }
 
 /// How one attempt to reach the controller ended.
@@ -90,6 +92,7 @@ impl ControllerClient {
             auto_creations: Arc::new(Semaphore::new(limits::AUTO_CREATIONS_MAX)),
             streams_topics: streams_topics::Attempts::default(),
             registration_hold: RegistrationHold::default(),
+            new_brokers: NewBrokers::default(),
         }
     }
 
@@ -223,6 +226,7 @@ impl ControllerClient {
         client: Option<&ClientIdentity>,
     ) -> Result<ControllerReply, ControllerError> {
         self.registration_hold.check(self, &request)?;
+        self.new_brokers.admit(self, &request).await;
         self.liveness_log.record_reason(&self.quorum.image(), &request);
         if let ControllerRequest::AlterPartitionReassignments(request) = &request {
             self.balancer.note_reassignments(&self.quorum.image(), request);

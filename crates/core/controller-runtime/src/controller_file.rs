@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dohle_metadata::config::replication::REPLICATION_FACTOR;
 use dohle_node_config::config::broker_key;
 use parking_lot::Mutex;
 
@@ -19,7 +20,7 @@ pub const REPORTED_KEYS: [&str; 20] = [
     "cluster.balancer.slow.broker.demotion.enable",
     "cluster.balancer.slow.broker.threshold.ms",
     "cluster.balancer.throttled.rate",
-    "default.replication.factor",
+    REPLICATION_FACTOR,
     "delegation.token.expiry.check.interval.ms",
     "delegation.token.expiry.time.ms",
     "delegation.token.max.lifetime.ms",
@@ -41,7 +42,8 @@ impl ControllerFile {
         let mut known = self.0.lock();
         if let Some(reported) = reported.as_ref().filter(|_| *known != reported) {
             for (key, own) in REPORTED_KEYS.into_iter().filter_map(|key| Some((key, file.get(key)?.trim()))) {
-                let default = broker_key(key).and_then(|key| key.default);
+                // The default replication factor depends on the number of brokers.
+                let default = broker_key(key).and_then(|key| key.default).filter(|_| key != REPLICATION_FACTOR);
                 let theirs = reported.get(key).map(String::as_str).or(default).unwrap_or("no value");
                 if !own.eq_ignore_ascii_case(theirs) {
                     let effect = effect_on_broker(key, own).unwrap_or("has no effect");
@@ -68,7 +70,7 @@ impl ControllerFile {
 /// What one of the reported settings does in a broker's file, if anything.
 fn effect_on_broker(key: &str, value: &str) -> Option<&'static str> {
     match key {
-        "default.replication.factor" | "num.partitions" => Some("applies only to topics that are created automatically"),
+        REPLICATION_FACTOR | "num.partitions" => Some("applies only to topics that are created automatically"),
         "delete.topic.enable" if value.trim().eq_ignore_ascii_case("false") => Some("applies only to requests to this broker"),
         _ => None,
     }

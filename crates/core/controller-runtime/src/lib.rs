@@ -28,6 +28,7 @@ pub mod majority;
 pub mod metadata_level;
 mod moved_cluster;
 mod mutations;
+mod new_brokers;
 mod peers;
 mod producer_ids;
 mod scram_credentials;

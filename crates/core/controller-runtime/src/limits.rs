@@ -59,6 +59,9 @@ pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Automatic topic creations that one broker has in flight. Further clients are told to retry.
 pub(crate) const AUTO_CREATIONS_MAX: usize = 64;
 
+/// How long after the first registration of a broker a new topic waits for enough brokers to be replicated.
+pub(crate) const NEW_BROKERS_WAIT: Duration = Duration::from_secs(10);
+
 /// Most partitions charged for one topic before the controller has validated the count.
 pub(crate) const MUTATIONS_PER_TOPIC_MAX: usize = 10_000;
 

@@ -15,6 +15,7 @@ pub mod listener;
 pub mod mirroring;
 pub mod policy;
 pub mod replica_limit;
+pub mod replication;
 pub mod resource;
 pub mod schema_validation;
 pub mod source;

@@ -90,6 +90,8 @@ pub const METADATA_LEVEL: i16 = 8;
 pub const METADATA_LEVEL_MIN: i16 = 7;
 /// The level from which leaders release the ELR, and logs have durable marks.
 pub(crate) const ELR_RELEASE_LEVEL: i16 = 8;
+/// The level from which `min.insync.replicas` defaults to 2 for new topics with three or more replicas.
+pub(crate) const DEFAULT_MIN_ISR_LEVEL: i16 = 8;
 
 /// Kafka's feature that selects the transaction protocol. From level 2 on, each transaction has its own producer epoch (KIP-890).
 pub const TRANSACTION_FEATURE: &str = "transaction.version";

@@ -17,7 +17,7 @@ pub struct Delta {
     /// The created topics. Their partitions are also in [`Delta::partitions`].
     pub topics_created: Vec<Arc<TopicImage>>,
     pub partitions: Vec<PartitionDelta>,
-    /// The names of the existing topics whose configuration or mirror state has changed.
+    /// The names of the existing topics whose configuration, default of `min.insync.replicas` or mirror state has changed.
     pub topic_configs: Vec<Arc<str>>,
     /// The brokers whose configuration has changed; `None` stands for the default of all brokers.
     pub broker_configs: Vec<Option<BrokerId>>,
@@ -75,7 +75,12 @@ impl Delta {
                     delta.topics_deleted.push(Arc::clone(before));
                     delta.created(now);
                 }
-                Difference::Changed { before, now, .. } => delta.partitions_of(now, &before.partitions),
+                Difference::Changed { before, now, .. } => {
+                    delta.partitions_of(now, &before.partitions);
+                    if before.default_min_isr() != now.default_min_isr() {
+                        delta.topic_configs.push(Arc::clone(&now.name));
+                    }
+                }
             }
         }
         for difference in before.acls().by_acl().differences(now.acls().by_acl()) {
@@ -87,7 +92,9 @@ impl Delta {
         }
         delta.features_changed = before.features() != now.features();
         delta.quotas_changed = before.quotas().differs_from(now.quotas());
-        delta.topic_configs = changed_keys(before.configs().topics(), now.configs().topics());
+        delta
+            .topic_configs
+            .extend(changed_keys(before.configs().topics(), now.configs().topics()));
         delta
             .topic_configs
             .extend(changed_keys(&before.mirrors().topics, &now.mirrors().topics));

@@ -39,8 +39,11 @@ pub const ELECTIONS_PER_BALANCE_MAX: usize = 1000;
 /// The delay before the next round of preferred elections, after one that has hit [`ELECTIONS_PER_BALANCE_MAX`].
 pub const BALANCE_CONTINUATION_MS: i64 = 1_000;
 
-/// The default replication factor of internal topics, if there are enough brokers.
-pub const INTERNAL_REPLICATION_FACTOR: usize = 3;
+/// The default replication factor, if there are enough brokers.
+pub const DEFAULT_REPLICATION_FACTOR: usize = 3;
+
+/// The default `min.insync.replicas` of a topic that has at least [`DEFAULT_REPLICATION_FACTOR`] replicas.
+pub(crate) const DEFAULT_MIN_ISR: usize = 2;
 
 pub const ERROR_MESSAGE_BYTES_MAX: usize = 1000;
 

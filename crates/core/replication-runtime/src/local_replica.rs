@@ -293,7 +293,6 @@ impl LocalReplica {
                 self.services.replica_reports.add_awaiting_epoch_bump(self.this.clone());
                 return true;
             }
-            let failed = state.write_pending_unless_synced(state.storage.settings, assignment.replicas.len());
             let known_epoch = state.role().leader_epoch().max(state.storage.log.last_record_epoch());
             if state.storage.set_aside.on_assignment(assignment, known_epoch) {
                 state.clear_prefix();
@@ -304,13 +303,8 @@ impl LocalReplica {
             }
             self.warn_of_unfinished_handover(state, assignment);
             let assigned = state.replica.assign(&mut state.storage, assignment, clock::steady_ms());
-            state.storage.defer_writes_if_safe(state.replica.replica_count());
-            let Some(mut assigned) = assigned else {
-                drop(guard);
-                self.carry_out(failed);
-                return false;
-            };
-            assigned.effects.extend(failed);
+            state.storage.defer_writes_if_safe();
+            let Some(mut assigned) = assigned else { return false };
             assigned.effects.extend(self.apply_log_start_to(state));
             assigned.effects.extend(self.settle_lost_end(state));
             if assigned.has_fewer_replicas {
@@ -349,12 +343,12 @@ impl LocalReplica {
         let effects = {
             let Ok(mut guard) = self.lock() else { return };
             let state = &mut *guard;
-            let mut effects = state.write_pending_unless_synced(settings.replication, state.replica.replica_count());
+            let mut effects = state.write_pending_unless_synced(settings.replication);
             let State { replica, storage, .. } = state;
             storage.log.update_config(Arc::clone(&settings.log));
             self.config.store(Arc::clone(&settings.log));
             storage.settings = settings.replication;
-            storage.defer_writes_if_safe(replica.replica_count());
+            storage.defer_writes_if_safe();
             effects.extend(replica.set_rules(storage, settings.replication.rules()));
             effects
         };
@@ -652,9 +646,9 @@ impl State {
         self.replica.role()
     }
 
-    /// Writes the deferred appends to the file, if the new settings or replica count allow an acknowledgement without a sync.
-    fn write_pending_unless_synced(&mut self, settings: ReplicationSettings, replica_count: usize) -> Vec<Effect> {
-        if !settings.always_syncs(replica_count)
+    /// Writes the deferred appends to the file, if the new settings allow a commit without a sync.
+    fn write_pending_unless_synced(&mut self, settings: ReplicationSettings) -> Vec<Effect> {
+        if !settings.always_syncs()
             && let Err(error) = self.storage.log.stop_deferring_writes()
         {
             self.storage.location.directory.disk().fail(&error);

@@ -9,7 +9,7 @@ use dohle_storage::LogConfig;
 /// When appended records are synced, and what their acknowledgement means (`flush.policy`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FlushPolicy {
-    /// Records are synced before they are acknowledged or read.
+    /// Records are synced before they are committed, and so before `acks=all` is acknowledged or a consumer reads them.
     Commit,
     /// Records are synced `after` the first unsynced one, or when there are `records_max`. No acknowledgement waits for it.
     Interval { after: Duration, records_max: i64 },
@@ -35,29 +35,24 @@ pub struct TopicSettings {
 /// The flush and ISR conditions that a record must meet before it is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicationSettings {
-    /// The flush policy while the ISR has only one replica.
-    pub flush_alone: FlushPolicy,
-    /// The flush policy while the ISR has several replicas. By default replication replaces the sync, as in Kafka.
-    pub flush_replicated: FlushPolicy,
+    pub flush: FlushPolicy,
+    /// Whether `acks=1` is acknowledged without waiting for the leader's sync, while other replicas are in sync.
+    pub acks_one_skips_sync: bool,
     pub min_insync_replicas: usize,
     pub replica_lag_time_ms_max: i64,
 }
 
 impl ReplicationSettings {
-    pub(crate) fn flush(&self, in_sync: usize) -> FlushPolicy {
-        if in_sync > 1 { self.flush_replicated } else { self.flush_alone }
-    }
-
-    /// Whether a partition with `replica_count` replicas syncs before it acknowledges, as leader and as follower, whatever its ISR is.
-    pub(crate) fn always_syncs(&self, replica_count: usize) -> bool {
-        let may_skip_sync = replica_count != 1 && self.flush_replicated != FlushPolicy::Commit;
-        self.flush_alone == FlushPolicy::Commit && !may_skip_sync
+    /// Whether records are synced before they are committed, by the leader and by the followers.
+    pub(crate) fn always_syncs(&self) -> bool {
+        self.flush == FlushPolicy::Commit
     }
 
     pub(crate) fn rules(&self) -> PartitionConfig {
         PartitionConfig {
-            durability: self.flush_replicated.durability(),
-            durability_alone: self.flush_alone.durability(),
+            durability: self.flush.durability(),
+            durability_alone: self.flush.durability(),
+            acks_one_skips_sync: self.acks_one_skips_sync,
             min_insync_replicas: self.min_insync_replicas,
             replica_lag_time_ms_max: self.replica_lag_time_ms_max,
         }
@@ -65,12 +60,12 @@ impl ReplicationSettings {
 }
 
 impl From<FlushPolicy> for ReplicationSettings {
-    /// The same policy for any number of replicas, and otherwise the defaults.
+    /// This policy, set explicitly, and otherwise the defaults.
     fn from(flush: FlushPolicy) -> ReplicationSettings {
         let rules = PartitionConfig::default();
         ReplicationSettings {
-            flush_alone: flush,
-            flush_replicated: flush,
+            flush,
+            acks_one_skips_sync: false,
             min_insync_replicas: rules.min_insync_replicas,
             replica_lag_time_ms_max: rules.replica_lag_time_ms_max,
         }

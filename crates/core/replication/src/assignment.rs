@@ -77,6 +77,8 @@ pub struct PartitionConfig {
     pub durability: Durability,
     /// Whether a leader that is the only in-sync replica, and so has no second copy, must sync records before it acknowledges them.
     pub durability_alone: Durability,
+    /// Whether `acks=1` is acknowledged without waiting for the leader's sync, while other replicas are in sync.
+    pub acks_one_skips_sync: bool,
     /// `min.insync.replicas`, which is capped at the number of replicas when applied.
     pub min_insync_replicas: usize,
     pub replica_lag_time_ms_max: i64,
@@ -93,6 +95,7 @@ impl Default for PartitionConfig {
         PartitionConfig {
             durability: Durability::Written,
             durability_alone: Durability::Written,
+            acks_one_skips_sync: false,
             min_insync_replicas: 1,
             replica_lag_time_ms_max: REPLICA_LAG_TIME_MS_MAX,
         }

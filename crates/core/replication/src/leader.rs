@@ -197,9 +197,16 @@ impl Leader {
         self.log.ackable_end(self.durability())
     }
 
+    /// The end of the records that this leader has stored well enough for `acks=1`.
+    fn acks_one_ackable_end(&self) -> Offset {
+        if self.rules.acks_one_skips_sync && self.isr.committed().len() > 1 {
+            self.log.written
+        } else {
+            self.ackable_end()
+        }
+    }
+
     /// Whether the records below `end` satisfy `acks`.
-    ///
-    /// Under [`Durability::Synced`], `acks=1` waits for the leader's sync, so that the records survive a power failure.
     pub(crate) fn is_acknowledged(&self, acks: Acks, end: Offset) -> bool {
         match acks {
             Acks::None => true,
@@ -393,7 +400,7 @@ impl Leader {
         if !self.may_commit() {
             return None;
         }
-        let mut ackable_end = self.acknowledged_end();
+        let mut ackable_end = self.acknowledged_end().min(self.ackable_end());
         for follower in &self.followers {
             let end = follower.end.unwrap_or(Offset::ZERO);
             if self.isr.may_contain(follower.id) {

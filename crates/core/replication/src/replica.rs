@@ -188,6 +188,7 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         let mut rules = self.rules;
         if self.may_be_left_alone {
             rules.durability = rules.durability_alone;
+            rules.acks_one_skips_sync = false;
         }
         rules
     }

@@ -286,6 +286,7 @@ fn carry_out(node: &ReplicaNode, previous: &ClusterImage, change: &MetadataChang
     }
     node.replicas.record_new_logs();
     log_handovers(me, delta);
+    warn_of_small_isrs(me, &assignments, delta);
 }
 
 fn log_handovers(me: BrokerId, delta: &Delta) {
@@ -308,11 +309,34 @@ fn log_handovers(me: BrokerId, delta: &Delta) {
     }
 }
 
-/// Whether the delta may change a flush policy, which depends on a topic's configuration and replicas, but not on leaders or the ISR.
+/// Names the setting that blocks writes, once for the partitions that this broker leads and whose ISR has just become too small.
+fn warn_of_small_isrs(me: BrokerId, assignments: &Assignments<'_>, delta: &Delta) {
+    let minimum = |it: &PartitionDelta| assignments.min_insync_replicas(&it.topic);
+    let mut blocked = delta.partitions.iter().filter(|it| {
+        let is_blocked = |state: &PartitionImage| {
+            state.leader == me && state.isr.len() < state.original_replicas().len() && state.isr.len() < minimum(it)
+        };
+        is_blocked(&it.now) && !it.before.as_ref().is_some_and(is_blocked)
+    });
+    if let Some(first) = blocked.next() {
+        let others = match blocked.count() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        let (in_sync, replicas) = (first.now.isr.len(), first.now.replicas.len());
+        tracing::warn!(
+            "writes with acks=all to {}-{}{others} are rejected: {in_sync} of {replicas} replicas are in sync, and \
+             min.insync.replicas is {}",
+            first.topic,
+            first.index,
+            minimum(first)
+        );
+    }
+}
+
+/// Whether the delta may change the strictest flush policy among the topics, which the internal topics follow.
 fn may_change_flush_policies(delta: &Delta) -> bool {
-    let counts = |it: &PartitionImage| [it.replicas.len(), it.adding_replicas.len(), it.removing_replicas.len()];
-    let has_other_replicas = |it: &PartitionDelta| it.before.as_ref().map(counts) != Some(counts(&it.now));
-    !delta.topic_configs.is_empty() || !delta.topics_deleted.is_empty() || delta.partitions.iter().any(has_other_replicas)
+    !delta.topic_configs.is_empty() || !delta.topics_created.is_empty() || !delta.topics_deleted.is_empty()
 }
 
 fn configure_placement(node: &ReplicaNode, image: &ClusterImage) {

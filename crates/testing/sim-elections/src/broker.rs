@@ -148,6 +148,7 @@ impl Broker {
         PartitionConfig {
             durability,
             durability_alone,
+            acks_one_skips_sync: false,
             min_insync_replicas: minimum.and_then(|text| text.parse().ok()).expect("the file has a number"),
             ..PartitionConfig::default()
         }

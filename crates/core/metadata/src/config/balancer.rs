@@ -1,13 +1,14 @@
 //! The balancer's configuration keys, and their effective values.
 
+use std::collections::BTreeMap;
+
 use super::broker::BrokerView;
 use super::key::{ConfigKey, ConfigKind, Dynamic, split_list};
 use super::replica_limit::replicas_max;
-use super::topic::topic_key;
+use super::replication::{MIN_INSYNC_REPLICAS, default_min_isr, explicit_min_isr};
 use crate::image::ClusterImage;
 use crate::image::balancer::{BalancerImage, NoteKind, Reason};
 
-const MIN_ISR: &str = "min.insync.replicas";
 pub(crate) const EXCLUDE: &str = "balancer.exclude";
 pub(crate) const LEADER_RACKS: &str = "leader.preferred.racks";
 
@@ -109,7 +110,8 @@ pub struct BalancerConfig {
     pub replicas_max: usize,
     pub demotes_slow_broker: bool,
     pub slow_broker_threshold_ms: i64,
-    default_min_isr: usize,
+    /// The brokers' `min.insync.replicas`, if it is set.
+    broker_min_isr: Option<usize>,
 }
 
 impl BalancerConfig {
@@ -135,14 +137,15 @@ impl BalancerConfig {
             bytes_per_second: overridden(&RATE, stored.job.bytes_per_second),
             moves_leaders: !is_set("auto.leader.rebalance.enable", "false"),
             replicas_max: replicas_max(view),
-            default_min_isr: topic_key(MIN_ISR).and_then(|key| view.topic_default(key).parse().ok()).unwrap_or(1),
+            broker_min_isr: explicit_min_isr(&BTreeMap::new(), view),
         }
     }
 
     /// A topic's `min.insync.replicas`.
     pub fn min_isr(&self, image: &ClusterImage, topic: &str) -> usize {
-        let own = image.topic_config(topic).get(MIN_ISR);
-        own.and_then(|value| value.trim().parse().ok()).unwrap_or(self.default_min_isr)
+        let own = image.topic_config(topic).get(MIN_INSYNC_REPLICAS);
+        let explicit = own.and_then(|value| value.trim().parse().ok()).or(self.broker_min_isr);
+        explicit.unwrap_or_else(|| default_min_isr(image, topic))
     }
 }
 

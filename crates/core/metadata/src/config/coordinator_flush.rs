@@ -33,16 +33,14 @@ impl SyncLag {
         let overrides = image.configs().flush_overrides();
         let is_served = |topic: &&Arc<TopicImage>| !is_internal(&topic.name) && &*topic.name != SCHEMAS;
         let has_defaults = |topic: &&Arc<TopicImage>| is_served(topic) && !overrides.contains_key(&*topic.name);
-        // Check only one topic without overrides. Prefer one with a single replica, whose flush policy is at least as strict.
-        let sole = topics.with_sole_replicas().keys().filter_map(|id| topics.get_by_id(*id));
-        let with_defaults = sole.chain(topics.iter()).find(has_defaults);
+        // Topics without overrides all have the same policy.
+        let with_defaults = topics.iter().find(has_defaults);
         let with_overrides = overrides.keys().filter_map(|name| topics.get(name)).filter(is_served);
         let mut least = SyncLag::UNLIMITED;
         let mut resolved = BTreeSet::new();
         for topic in with_defaults.into_iter().chain(with_overrides) {
-            let is_sole = topics.with_sole_replicas().contains_key(&topic.id);
-            if resolved.insert((overrides.get(&*topic.name), is_sole)) {
-                least = least.min(SyncLag::of(&TopicConfig::resolve(image.topic_config(&topic.name), broker), is_sole));
+            if resolved.insert(overrides.get(&*topic.name)) {
+                least = least.min(SyncLag::of(&TopicConfig::resolve(image.topic_config(&topic.name), broker)));
             }
             if least == SyncLag::NONE {
                 break;
@@ -53,17 +51,12 @@ impl SyncLag {
 
     /// Whether a coordinator's topic needs `flush.policy=commit` to stay within this limit. False if `overrides` sets a policy.
     pub fn requires_commit(self, overrides: &BTreeMap<String, String>, broker: BrokerView<'_>) -> bool {
-        let own = SyncLag::of(&TopicConfig::resolve(overrides, broker), false);
+        let own = SyncLag::of(&TopicConfig::resolve(overrides, broker));
         !overrides.contains_key("flush.policy") && own.min(self) != own && !mutant_is(Mutant::UnsyncedCoordinators)
     }
 
-    fn of(config: &TopicConfig, has_sole_replica: bool) -> SyncLag {
-        let policy = if has_sole_replica {
-            config.flush_policy
-        } else {
-            config.flush_policy_replicated
-        };
-        match policy {
+    fn of(config: &TopicConfig) -> SyncLag {
+        match config.flush_policy {
             FlushPolicy::Commit => SyncLag::NONE,
             FlushPolicy::Interval => SyncLag {
                 ms: config.flush_ms,

@@ -7,9 +7,9 @@ use super::client_metrics::CLIENT_METRICS_KEYS;
 use super::group::{GroupKey, group_keys};
 use super::group_config::{GroupDefaults, effective_value};
 use super::key::ConfigKey;
+use super::replication::MIN_INSYNC_REPLICAS;
 use super::source::ConfigSource;
 use super::topic::{INTERNAL_SEGMENT_BYTES, TOPIC_KEYS, TopicKey};
-use super::topic_config::FlushPolicy;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct DescribedConfig {
@@ -26,6 +26,20 @@ pub struct DescribedConfig {
     pub synonyms: Vec<DescribedSynonym>,
 }
 
+impl DescribedConfig {
+    /// Replaces the key's fixed default by one that depends on the cluster.
+    #[must_use]
+    pub fn with_default(mut self, default: usize) -> DescribedConfig {
+        if self.source == ConfigSource::Default {
+            self.value = Some(default.to_string());
+        }
+        if let Some(synonym) = self.synonyms.iter_mut().find(|it| it.source == ConfigSource::Default) {
+            synonym.value = Some(default.to_string());
+        }
+        self
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribedSynonym {
     pub name: &'static str,
@@ -33,14 +47,14 @@ pub struct DescribedSynonym {
     pub source: ConfigSource,
 }
 
-/// Describes all keys of a topic, sorted by name. The default of `flush.policy` depends on whether the topic is replicated.
-pub fn describe_topic(overrides: &BTreeMap<String, String>, broker: BrokerView<'_>, is_replicated: bool) -> Vec<DescribedConfig> {
+/// Describes all keys of a topic, sorted by name. `default_min_isr` is the topic's [default](super::replication::default_min_isr).
+pub fn describe_topic(overrides: &BTreeMap<String, String>, broker: BrokerView<'_>, default_min_isr: usize) -> Vec<DescribedConfig> {
     let describe = |topic_key: &TopicKey| {
-        let mut topic_key = *topic_key;
-        if is_replicated && topic_key.key.name == "flush.policy" {
-            topic_key.key.default = Some(FlushPolicy::replicated_default(overrides, broker).name());
+        let described = describe_topic_key(topic_key, overrides, broker);
+        match described.name {
+            MIN_INSYNC_REPLICAS => described.with_default(default_min_isr),
+            _ => described,
         }
-        describe_topic_key(&topic_key, overrides, broker)
     };
     let internal = Some(&INTERNAL_SEGMENT_BYTES).filter(|internal| overrides.contains_key(internal.key.name));
     let mut configs = Vec::from_iter(TOPIC_KEYS.iter().chain(internal).map(describe));

@@ -84,16 +84,16 @@ topic_keys! {
     "file.delete.delay.ms", NOT_NEGATIVE_LONG, "60000", ["log.segment.delete.delay.ms"], Support::ActedOn,
     "How long the file of a deleted segment is kept for reads in progress.";
     "flush.messages", POSITIVE_LONG, LONG_MAX, ["log.flush.interval.messages"], Support::ActedOn,
-    "The number of unsynced records that triggers an fsync. Unless `flush.policy` is set, 1 selects `commit`, and a larger value \
-     `interval` for a replicated topic.";
+    "With `flush.policy=interval`: the number of unsynced records that triggers an fsync. Unless a policy is set, 1 makes `acks=1` wait \
+     for the fsync.";
     "flush.ms", NOT_NEGATIVE_LONG, "1000", ["log.flush.interval.ms", "log.flush.scheduler.interval.ms"], Support::ActedOn,
     "With `flush.policy=interval`: the maximum time between writing a record and its fsync; at most a day. Unless a policy is set, 0 \
-     selects `commit`, and a larger value `interval` for a replicated topic.";
+     makes `acks=1` wait for the fsync.";
     "flush.policy", ConfigKind::Enum(&["commit", "interval", "os"]), "commit", ["log.flush.policy"], Support::ActedOn,
     "When records are synced to disk (not a Kafka setting). `commit`: before they are acknowledged, so they survive a power failure. \
      `interval`: an fsync starts within `flush.ms`, or earlier after `flush.messages`. `os`: the operating system decides when to sync, \
-     as in Kafka. The default is `commit` for a topic with one replica, and `os` for a replicated topic without `flush.messages` or \
-     `flush.ms`. The topics of the coordinators default to `commit` while another topic is synced sooner than they would be.";
+     as in Kafka. With several replicas in sync, `acks=1` waits for the fsync only if `commit` is set explicitly. The topics of the \
+     coordinators default to `commit` while another topic is synced sooner than they would be.";
     "follower.replication.throttled.replicas", ConfigKind::List, "", [], Support::ActedOn,
     "Replicas whose replication is throttled on the follower side: `partition:broker` pairs, or `*`.";
     "index.interval.bytes", ConfigKind::int_from(0), "65536", ["log.index.interval.bytes"], Support::ActedOn,
@@ -128,7 +128,8 @@ topic_keys! {
     "min.compaction.lag.ms", NOT_NEGATIVE_LONG, "0", ["log.cleaner.min.compaction.lag.ms"], Support::ActedOn,
     "A record younger than this is not compacted.";
     "min.insync.replicas", ConfigKind::int_from(1), "1", ["min.insync.replicas"], Support::ActedOn,
-    "Writes with acks=all are rejected while the ISR has fewer replicas than this.";
+    "Writes with acks=all are rejected while the ISR has fewer replicas than this. If it is set nowhere, it is 2 for a topic with \
+     three or more replicas, unless that was created before `dohle.metadata=8` or adopted from Kafka.";
     "preallocate", ConfigKind::Boolean, "false", ["log.preallocate"], Support::Accepted("files grow as they are written"),
     "Whether a segment file is preallocated when it is created.";
     "remote.copy.lag.bytes", ConfigKind::long_from(-1), "-1", ["log.remote.copy.lag.bytes"], Support::ActedOn,

@@ -24,17 +24,6 @@ pub enum FlushPolicy {
 }
 
 impl FlushPolicy {
-    /// The default flush policy of a replicated topic, derived from `flush.messages` and `flush.ms`.
-    /// If neither is set, the topic relies on replication instead of syncs, as in Kafka.
-    pub(super) fn replicated_default(overrides: &BTreeMap<String, String>, broker: BrokerView<'_>) -> FlushPolicy {
-        let values = Resolved { overrides, broker };
-        match ["flush.messages", "flush.ms"].map(|name| if values.is_set(name) { values.long(name) } else { i64::MAX }) {
-            [1, _] | [_, 0] => FlushPolicy::Commit,
-            [i64::MAX, i64::MAX] => FlushPolicy::Os,
-            _ => FlushPolicy::Interval,
-        }
-    }
-
     pub fn name(self) -> &'static str {
         match self {
             FlushPolicy::Commit => "commit",
@@ -51,7 +40,7 @@ pub enum TopicCompression {
     Codec(Compression, Option<i32>),
 }
 
-/// The effective values of the topic settings that Dohle implements.
+/// The effective values of the topic settings that Dohle implements, except [`min.insync.replicas`](super::replication::min_isr).
 #[derive(Debug, Clone, PartialEq)]
 pub struct TopicConfig {
     pub compact: bool,
@@ -61,10 +50,9 @@ pub struct TopicConfig {
     pub file_delete_delay_ms: i64,
     pub flush_messages: i64,
     pub flush_ms: i64,
-    /// The flush policy of a partition with only one in-sync replica.
     pub flush_policy: FlushPolicy,
-    /// The flush policy of a partition with several in-sync replicas: [`FlushPolicy::Os`] unless the topic or the broker asks for syncs.
-    pub flush_policy_replicated: FlushPolicy,
+    /// Whether a setting chooses the flush policy: `flush.policy`, or `flush.messages=1` or `flush.ms=0`, which make Kafka sync each write.
+    pub is_flush_policy_explicit: bool,
     pub index_interval_bytes: i32,
     pub max_compaction_lag_ms: i64,
     pub max_message_bytes: i32,
@@ -73,7 +61,6 @@ pub struct TopicConfig {
     pub timestamp_after_max_ms: i64,
     pub timestamp_before_max_ms: i64,
     pub timestamp_type: TimestampType,
-    pub min_insync_replicas: i32,
     /// `retention.bytes`; -1 means no limit.
     pub retention_bytes: i64,
     /// `retention.ms`; -1 means no limit.
@@ -113,10 +100,7 @@ impl TopicConfig {
             flush_messages: values.long("flush.messages"),
             flush_ms: values.long("flush.ms"),
             flush_policy: values.flush_policy(),
-            flush_policy_replicated: match values.is_set("flush.policy") {
-                true => values.flush_policy(),
-                false => FlushPolicy::replicated_default(overrides, broker),
-            },
+            is_flush_policy_explicit: values.is_set("flush.policy") || values.long("flush.messages") == 1 || values.long("flush.ms") == 0,
             index_interval_bytes: values.int("index.interval.bytes"),
             max_compaction_lag_ms: values.long("max.compaction.lag.ms"),
             max_message_bytes: values.int("max.message.bytes"),
@@ -125,7 +109,6 @@ impl TopicConfig {
             timestamp_after_max_ms: values.long("message.timestamp.after.max.ms"),
             timestamp_before_max_ms: values.long("message.timestamp.before.max.ms"),
             timestamp_type: values.timestamp_type(),
-            min_insync_replicas: values.int("min.insync.replicas"),
             retention_bytes: values.long("retention.bytes"),
             retention_ms: values.long("retention.ms"),
             segment_bytes: values.segment_bytes(),

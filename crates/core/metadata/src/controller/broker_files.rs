@@ -6,9 +6,9 @@ use std::sync::Arc;
 use dohle_protocol::id::BrokerId;
 
 use super::Controller;
-use super::configs::MIN_INSYNC_REPLICAS;
 use super::draft::Draft;
 use super::state::ControllerState;
+use crate::config::replication::MIN_INSYNC_REPLICAS;
 use crate::config::resource::ConfigResource;
 
 /// The static settings that a broker reports in its heartbeats.

@@ -14,6 +14,7 @@ use crate::config::client_metrics::{CLIENT_METRICS_KEYS, ClientMetricsSubscripti
 use crate::config::group::group_key;
 use crate::config::group_config::ResolvedGroupConfig;
 use crate::config::key::{ConfigKey, Dynamic, split_list};
+use crate::config::replication::MIN_INSYNC_REPLICAS;
 use crate::config::resource::ConfigResource;
 use crate::config::topic::{broker_keys, topic_key};
 use crate::config::topic_config::TopicConfig;
@@ -32,7 +33,6 @@ struct Change<'a> {
 }
 
 /// Leaders and the controller must agree on this setting, because it determines the eligible leader replicas.
-pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 type ResourceName<'a> = (i8, &'a str);
 

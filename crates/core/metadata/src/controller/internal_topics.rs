@@ -12,8 +12,9 @@ use super::partition_change::{Cause, PartitionChange};
 use super::placement::assign_replicas;
 use super::random::Random;
 use super::reassignments::start_reassignment;
+use crate::config::replication::default_replication_factor;
 use crate::image::ClusterImage;
-use crate::limits::INTERNAL_REPLICATION_FACTOR;
+use crate::limits::DEFAULT_REPLICATION_FACTOR;
 use crate::record::MetadataRecord;
 use crate::topic_name;
 
@@ -24,12 +25,7 @@ const GROWING: [(&str, &str); 3] = [
     (topic_name::SHARE_GROUP_STATE, "share.coordinator.state.topic.replication.factor"),
 ];
 
-/// The configured replication factor, or else the default capped at the number of brokers.
-pub fn internal_replication_factor(image: &ClusterImage, configured: Option<i16>) -> i16 {
-    configured.unwrap_or_else(|| INTERNAL_REPLICATION_FACTOR.min(image.brokers().len()).max(1) as i16)
-}
-
-/// Asks for `configured` replicas, or one per unfenced broker if that is fewer. The controller counts the brokers again, because a broker
+/// Asks for `configured` replicas, or as many as are possible if that is fewer. The controller counts the brokers again, because a broker
 /// that joins while the request is in flight cannot add a replica to a topic that does not exist yet.
 pub fn request_replicas(topic: &mut CreatableTopic, image: &ClusterImage, configured: i16) {
     topic.replication_factor = possible_replication_factor(image, configured);
@@ -49,9 +45,10 @@ pub(super) fn requested_replication_factor(image: &ClusterImage, topic: &Creatab
     })
 }
 
+/// One replica per unfenced broker, but no fewer than other topics get by default.
 fn possible_replication_factor(image: &ClusterImage, configured: i16) -> i16 {
     let unfenced = image.brokers().iter().filter(|broker| !broker.fenced).count();
-    configured.min(i16::try_from(unfenced.max(1)).unwrap_or(i16::MAX))
+    configured.min(i16::try_from(unfenced.max(default_replication_factor(image))).unwrap_or(i16::MAX))
 }
 
 impl Controller {
@@ -61,7 +58,7 @@ impl Controller {
         let schemas = self.is_protected(draft.image(), schemas.0).then_some(schemas);
         for (name, key) in GROWING.into_iter().chain(schemas) {
             let configured = file.get(key).and_then(|value| value.trim().parse().ok());
-            let records = self.growth(draft, name, configured.unwrap_or(INTERNAL_REPLICATION_FACTOR));
+            let records = self.growth(draft, name, configured.unwrap_or(DEFAULT_REPLICATION_FACTOR));
             draft.extend(records);
         }
     }

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use dohle_protocol::id::BrokerId;
 
 use super::Controller;
-use super::configs::MIN_INSYNC_REPLICAS;
 use super::draft::Draft;
 use super::partition_change::{Cause, Leaving, PartitionChange, TopicRules};
 use crate::config::broker::BrokerView;
+use crate::config::replication::min_isr;
 use crate::config::topic::topic_key;
 use crate::image::ClusterImage;
 use crate::image::topics::PartitionImage;
@@ -77,7 +77,7 @@ impl Controller {
         TopicRules {
             image,
             observations: &draft.observations,
-            min_insync_replicas: min_insync_replicas(image, view, topic),
+            min_insync_replicas: min_isr(image, topic, view),
             unclean_election: allows_unclean.trim().eq_ignore_ascii_case("true"),
         }
     }
@@ -104,12 +104,8 @@ fn awaits_release(draft: &Draft, topic: &str, partition: &PartitionImage) -> boo
     );
     partition.needs_release(image)
         && image.broker(partition.leader).is_some_and(|leader| !leader.fenced)
-        && partition.isr.len() >= min_insync_replicas(image, view, topic)
+        && partition.isr.len() >= min_isr(image, topic, view)
         && !mutant_is(Mutant::StopsBeforeRelease)
-}
-
-fn min_insync_replicas(image: &ClusterImage, view: BrokerView<'_>, topic: &str) -> usize {
-    topic_value(image, view, topic, MIN_INSYNC_REPLICAS).trim().parse().unwrap_or(1)
 }
 
 fn topic_value(image: &ClusterImage, view: BrokerView<'_>, topic: &str, name: &str) -> String {

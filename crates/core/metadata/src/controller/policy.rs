@@ -5,17 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::BrokerId;
 
+use super::Controller;
 use super::draft::Draft;
 use super::refusal::Refusal;
-use super::{Controller, configs};
 use crate::config::broker::BrokerView;
 use crate::config::policy::{
     MAX_PARTITIONS, MIN_INSYNC_REPLICAS, MIN_REPLICATION_FACTOR, NAME_PATTERN, TopicPolicy, compile_name_pattern, is_exempt, is_policy_key,
     validate,
 };
+use crate::config::replication::{self, default_min_isr, default_min_isr_of_new, explicit_min_isr, min_isr};
 use crate::config::resource::ConfigResource;
 use crate::config::topic_config::TopicConfig;
 use crate::image::ClusterImage;
+use crate::limits::{DEFAULT_MIN_ISR, DEFAULT_REPLICATION_FACTOR};
 
 type Configs = BTreeMap<String, String>;
 
@@ -71,7 +73,7 @@ pub(super) fn check_partitions(image: &ClusterImage, topic: &str, count: usize) 
 
 /// Checks the replicas of a new topic, or of a partition that loses some. A partition never waits for more replicas than it has, so they
 /// must also be enough for the lowest `min.insync.replicas`.
-pub(super) fn check_replication_factor(image: &ClusterImage, topic: &str, factor: usize) -> Result<(), Refusal> {
+fn check_replication_factor(image: &ClusterImage, topic: &str, factor: usize) -> Result<(), Refusal> {
     for rule in [MIN_REPLICATION_FACTOR, MIN_INSYNC_REPLICAS] {
         if let Some(min) = TopicPolicy::of(image).number(rule).filter(|min| factor < *min && !is_exempt(topic)) {
             return violation(&format!("Topic '{topic}' would have replication factor {factor}"), rule, min);
@@ -92,17 +94,11 @@ fn check_name(draft: &Draft, topic: &str) -> Result<(), Refusal> {
 }
 
 /// `before` is `None` for a new topic.
-fn check_min_insync_replicas(
-    image: &ClusterImage,
-    subject: &str,
-    before: Option<&TopicConfig>,
-    after: &TopicConfig,
-) -> Result<(), Refusal> {
-    let value = after.min_insync_replicas;
-    let is_lowered = before.is_none_or(|before| value < before.min_insync_replicas);
+fn check_min_insync_replicas(image: &ClusterImage, subject: &str, before: Option<usize>, after: usize) -> Result<(), Refusal> {
+    let is_lowered = before.is_none_or(|before| after < before);
     match TopicPolicy::of(image).number(MIN_INSYNC_REPLICAS) {
-        Some(min) if is_lowered && usize::try_from(value).is_ok_and(|value| value < min) => {
-            let what = format!("{subject} would have {}={value}", configs::MIN_INSYNC_REPLICAS);
+        Some(min) if is_lowered && after < min => {
+            let what = format!("{subject} would have {}={after}", replication::MIN_INSYNC_REPLICAS);
             violation(&what, MIN_INSYNC_REPLICAS, min)
         }
         _ => Ok(()),
@@ -170,7 +166,8 @@ impl Controller {
         }
         check_name(draft, topic)?;
         check_partitions(image, topic, replicas.len())?;
-        check_replication_factor(image, topic, replicas.first().map_or(0, Vec::len))?;
+        let factor = replicas.first().map_or(0, Vec::len);
+        check_replication_factor(image, topic, factor)?;
         if TopicPolicy::of(image).text(MIN_INSYNC_REPLICAS).is_none() {
             return Ok(());
         }
@@ -178,7 +175,21 @@ impl Controller {
         let running = BTreeSet::from_iter(image.brokers().iter().filter(|broker| !broker.fenced).map(|broker| broker.id));
         for (id, view) in self.broker_views(draft) {
             if running.contains(&id) || self.knows_file(draft, id) {
-                check_min_insync_replicas(image, &format!("Topic '{topic}'"), None, &TopicConfig::resolve(own, view))?;
+                let minimum = explicit_min_isr(own, view).unwrap_or_else(|| default_min_isr_of_new(image, factor));
+                check_min_insync_replicas(image, &format!("Topic '{topic}'"), None, minimum)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a reassignment that leaves a partition with only `factor` replicas, which may also lower the default minimum.
+    pub(super) fn check_fewer_replicas(&self, draft: &Draft, topic: &str, factor: usize) -> Result<(), Refusal> {
+        let image = draft.image();
+        check_replication_factor(image, topic, factor)?;
+        if factor < DEFAULT_REPLICATION_FACTOR && !is_exempt(topic) {
+            for (_, view) in self.broker_views(draft) {
+                let after = explicit_min_isr(image.topic_config(topic), view).unwrap_or(1);
+                check_min_insync_replicas(image, &format!("Topic '{topic}'"), Some(min_isr(image, topic, view)), after)?;
             }
         }
         Ok(())
@@ -223,10 +234,11 @@ impl Controller {
 
     fn check_overrides(&self, draft: &Draft, topic: &str, before: &Configs, after: &Configs) -> Result<(), Refusal> {
         self.check_retention_overrides(draft, topic, before, after)?;
+        let default = default_min_isr(draft.image(), topic);
         for (_, view) in self.broker_views(draft) {
-            let [before, after] = [before, after].map(|own| TopicConfig::resolve(own, view));
+            let [before, after] = [before, after].map(|own| explicit_min_isr(own, view).unwrap_or(default));
             if !is_exempt(topic) {
-                check_min_insync_replicas(draft.image(), &format!("Topic '{topic}'"), Some(&before), &after)?;
+                check_min_insync_replicas(draft.image(), &format!("Topic '{topic}'"), Some(before), after)?;
             }
         }
         Ok(())
@@ -268,12 +280,15 @@ impl Controller {
                 Some(altered) if altered == id => BrokerView { broker: settings, ..old },
                 Some(_) => continue,
             };
+            for default in [1, DEFAULT_MIN_ISR] {
+                let [before, after] = [old, new].map(|view| explicit_min_isr(&no_overrides, view).unwrap_or(default));
+                check_min_insync_replicas(image, "Topics without an override", Some(before), after)?;
+            }
             let resolve = |own: &Configs| [old, new].map(|view| TopicConfig::resolve(own, view));
             let [before, after] = resolve(&no_overrides);
             if before == after {
                 continue;
             }
-            check_min_insync_replicas(image, "Topics without an override", Some(&before), &after)?;
             let mut checked = BTreeSet::new();
             let names = image.topics().iter().map(|topic| &*topic.name);
             for topic in names.filter(|topic| TopicPolicy::of(image).protection(topic).is_some()) {

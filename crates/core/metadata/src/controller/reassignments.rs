@@ -88,7 +88,7 @@ impl Controller {
                     return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
                 }
                 if target.len() < current {
-                    super::policy::check_replication_factor(image, name, target.len())?;
+                    self.check_fewer_replicas(draft, name, target.len())?;
                 }
                 self.replica_limit(image, name).check_reassignment(image, partition, &target)?;
                 start_reassignment(&mut change.after, target);

@@ -6,6 +6,7 @@ mod broker_files;
 mod brokers;
 mod configs;
 mod damage;
+mod defaults;
 mod delegation_tokens;
 mod durable_mark;
 mod elections;

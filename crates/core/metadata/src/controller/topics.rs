@@ -16,6 +16,7 @@ use super::random::Random;
 use super::refusal::{Refusal, wire_error};
 use crate::config::described::{DescribedConfig, describe_topic};
 use crate::config::policy::TopicPolicy;
+use crate::config::replication::{REPLICATION_FACTOR, default_min_isr, default_replication_factor};
 use crate::config::resource::ConfigResource;
 use crate::config::topic_config::TopicConfig;
 use crate::image::ClusterImage;
@@ -78,9 +79,11 @@ impl Controller {
         self.check_new_topic(draft, &topic.name, &assignments, &configs)?;
         *created += assignments.len();
         let id = random.topic_id();
+        let raises_min_isr = draft.image().features().raises_min_isr();
         draft.push(TopicRecord {
             name: topic.name.clone(),
             topic_id: id.0,
+            raises_min_isr,
             ..Default::default()
         });
         let resource = ConfigResource::Topic(topic.name.clone());
@@ -96,7 +99,7 @@ impl Controller {
             topic_id: id.0,
             num_partitions,
             replication_factor,
-            configs: Some(self.effective_configs(draft.image(), &configs, replication_factor > 1)),
+            configs: Some(self.effective_configs(draft.image(), &topic.name)),
             ..Default::default()
         })
     }
@@ -110,7 +113,7 @@ impl Controller {
     ) -> Result<Vec<Vec<BrokerId>>, Refusal> {
         let image = draft.image();
         let replication_factor = match super::internal_topics::requested_replication_factor(image, topic) {
-            -1 => self.default_number(image, "default.replication.factor"),
+            -1 => self.default_replication_factor(image),
             factor if factor > 0 => factor as usize,
             _ => {
                 let message = "Replication factor must be larger than 0, or -1 to use the default value.";
@@ -119,7 +122,7 @@ impl Controller {
         };
         let partitions = match topic.num_partitions {
             -1 if self.is_protected(image, &topic.name) => 1,
-            -1 => self.default_number(image, "num.partitions"),
+            -1 => self.positive_setting(image, "num.partitions").unwrap_or(1),
             count if count > 0 => count as usize,
             _ => {
                 let message = "Number of partitions was set to an invalid non-positive value.";
@@ -143,16 +146,17 @@ impl Controller {
         Ok(())
     }
 
-    /// The positive number that the broker setting `name` has, or else 1.
-    fn default_number(&self, image: &ClusterImage, name: &str) -> usize {
-        self.view(image)
-            .get(name)
-            .and_then(|value| value.parse().ok())
-            .filter(|number| *number > 0)
-            .unwrap_or(1)
+    /// The replicas of a new topic whose request leaves their number open.
+    pub(super) fn default_replication_factor(&self, image: &ClusterImage) -> usize {
+        self.positive_setting(image, REPLICATION_FACTOR)
+            .unwrap_or_else(|| default_replication_factor(image))
     }
 
-    fn effective_configs(&self, image: &ClusterImage, own: &BTreeMap<String, String>, is_replicated: bool) -> Vec<CreatableTopicConfigs> {
+    fn positive_setting(&self, image: &ClusterImage, name: &str) -> Option<usize> {
+        self.view(image).get(name)?.parse().ok().filter(|number| *number > 0)
+    }
+
+    fn effective_configs(&self, image: &ClusterImage, topic: &str) -> Vec<CreatableTopicConfigs> {
         let to_wire = |config: DescribedConfig| CreatableTopicConfigs {
             name: config.name.to_owned(),
             value: config.value,
@@ -161,7 +165,7 @@ impl Controller {
             is_sensitive: config.sensitive,
             ..Default::default()
         };
-        describe_topic(own, self.view(image), is_replicated)
+        describe_topic(image.topic_config(topic), self.view(image), default_min_isr(image, topic))
             .into_iter()
             .map(to_wire)
             .collect()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::shared_map::SharedMap;
-use crate::controller::{ELR_RELEASE_LEVEL, METADATA_FEATURE};
+use crate::controller::{DEFAULT_MIN_ISR_LEVEL, ELR_RELEASE_LEVEL, METADATA_FEATURE};
 use crate::record::{FeatureLevelRecord, MetadataRecord};
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -20,6 +20,11 @@ impl FeaturesImage {
     /// Whether every leader releases the ELR before it commits. A leader of 0.7.0 does not, so until then the lists may be stale.
     pub fn leaders_release_elr(&self) -> bool {
         self.level(METADATA_FEATURE) >= ELR_RELEASE_LEVEL
+    }
+
+    /// Whether new topics get the higher default of `min.insync.replicas`. A leader of 0.7.0 would not enforce it.
+    pub(crate) fn raises_min_isr(&self) -> bool {
+        self.level(METADATA_FEATURE) >= DEFAULT_MIN_ISR_LEVEL
     }
 
     /// The enabled features and their levels, sorted by name.

@@ -11,6 +11,7 @@ use super::balancer::PartitionKey;
 use super::brokers::{BrokerImage, BrokersImage};
 use super::last_in_sync::{self, LastInSync};
 use super::shared_map::SharedMap;
+use crate::limits::{DEFAULT_MIN_ISR, DEFAULT_REPLICATION_FACTOR};
 use crate::mutant::{Mutant, mutant_is};
 use crate::record::{
     LeaderEpochRecord, MetadataRecord, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
@@ -24,8 +25,6 @@ pub struct TopicsImage {
     names: SharedMap<TopicId, Arc<str>>,
     /// The names that contain `.` or `_`, keyed by the name with `.` replaced by `_`, to detect collisions in metric names.
     metric_names: SharedMap<String, Arc<str>>,
-    /// How many partitions of a topic have a single replica. Other topics have no entry.
-    sole_replicas: SharedMap<TopicId, usize>,
     /// How many replicas each broker has. A broker without any has no entry.
     replica_counts: SharedMap<BrokerId, usize>,
 }
@@ -36,6 +35,10 @@ pub struct TopicImage {
     pub id: TopicId,
     /// The partitions, numbered from 0 without gaps.
     pub partitions: SharedMap<PartitionIndex, PartitionImage>,
+    /// See [`TopicRecord::raises_min_isr`].
+    raises_min_isr: bool,
+    /// How many partitions have fewer than [`DEFAULT_REPLICATION_FACTOR`] replicas, apart from those that a reassignment is adding.
+    partitions_with_few_replicas: usize,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -68,6 +71,15 @@ pub struct PartitionImage {
 impl TopicImage {
     pub fn is_replicated(&self) -> bool {
         self.partitions.values().any(|partition| partition.replicas.len() > 1)
+    }
+
+    /// The topic's `min.insync.replicas` if no setting gives it.
+    pub fn default_min_isr(&self) -> usize {
+        if self.raises_min_isr && self.partitions_with_few_replicas == 0 {
+            DEFAULT_MIN_ISR
+        } else {
+            1
+        }
     }
 
     /// The number of replicas of the first partition, excluding those that a reassignment will remove.
@@ -108,20 +120,6 @@ impl TopicsImage {
         self.metric_names.get(&topic_name::metric_name(name)?).map(|existing| &**existing)
     }
 
-    /// The topics in which a partition has one replica, before or after its reassignment.
-    pub(crate) fn with_sole_replicas(&self) -> &SharedMap<TopicId, usize> {
-        &self.sole_replicas
-    }
-
-    fn count_sole_replicas(&mut self, topic: TopicId, was_sole: bool, is_sole: bool) {
-        if was_sole != is_sole {
-            match self.sole_replicas.get(&topic).copied().unwrap_or(0) + usize::from(is_sole) - usize::from(was_sole) {
-                0 => self.sole_replicas.remove(&topic),
-                count => self.sole_replicas.insert(topic, count),
-            };
-        }
-    }
-
     /// How many replicas are assigned to a broker, including those that a reassignment adds or removes.
     pub fn replicas_on(&self, broker: BrokerId) -> usize {
         self.replica_counts.get(&broker).copied().unwrap_or(0)
@@ -147,6 +145,8 @@ impl TopicsImage {
             name: Arc::clone(&name),
             id,
             partitions: SharedMap::default(),
+            raises_min_isr: record.raises_min_isr,
+            partitions_with_few_replicas: 0,
         };
         let same_name = self.by_name.insert(Arc::clone(&name), Arc::new(topic));
         assert!(same_name.is_none(), "topic {name} is created twice");
@@ -173,9 +173,9 @@ impl TopicsImage {
             recovering: record.leader_recovery_state > 0,
             clean_epochs: record.clean_epochs,
         };
-        self.count_sole_replicas(TopicId(record.topic_id), false, partition.has_sole_replica());
         self.count_replicas(&partition.replicas, 1);
         let topic = self.topic_mut(TopicId(record.topic_id));
+        topic.partitions_with_few_replicas += usize::from(partition.has_few_replicas());
         let same = topic.partitions.insert(PartitionIndex(record.partition_index), partition);
         assert!(
             same.is_none(),
@@ -189,7 +189,7 @@ impl TopicsImage {
         let topic = self.topic_mut(TopicId(record.topic_id));
         let partition = topic.partitions.get_mut(&PartitionIndex(record.partition_index));
         let partition = partition.expect("only a partition that exists is changed");
-        let was_sole = partition.has_sole_replica();
+        topic.partitions_with_few_replicas -= usize::from(partition.has_few_replicas());
         let moved = record
             .replicas
             .as_ref()
@@ -222,8 +222,7 @@ impl TopicsImage {
             partition.clean_epochs = 0;
         }
         partition.partition_epoch += 1;
-        let is_sole = partition.has_sole_replica();
-        self.count_sole_replicas(TopicId(record.topic_id), was_sole, is_sole);
+        topic.partitions_with_few_replicas += usize::from(partition.has_few_replicas());
         if let Some((before, after)) = moved {
             self.count_replicas(&after, 1);
             self.count_replicas(&before, -1);
@@ -246,7 +245,6 @@ impl TopicsImage {
         if let Some(metric_name) = topic_name::metric_name(&name) {
             self.metric_names.remove(&metric_name);
         }
-        self.sole_replicas.remove(&TopicId(record.topic_id));
         let topic = self.by_name.remove(&*name).expect("a topic with an id has a name");
         for partition in topic.partitions.values() {
             self.count_replicas(&partition.replicas, -1);
@@ -265,6 +263,7 @@ impl TopicsImage {
                 TopicRecord {
                     name: topic.name.to_string(),
                     topic_id: topic.id.0,
+                    raises_min_isr: topic.raises_min_isr,
                     ..Default::default()
                 }
                 .into(),
@@ -293,8 +292,8 @@ impl PartitionImage {
         !self.adding_replicas.is_empty() || !self.removing_replicas.is_empty()
     }
 
-    fn has_sole_replica(&self) -> bool {
-        self.replicas.len() == self.adding_replicas.len().max(self.removing_replicas.len()) + 1
+    fn has_few_replicas(&self) -> bool {
+        self.replicas.len() < self.adding_replicas.len() + DEFAULT_REPLICATION_FACTOR
     }
 
     /// Whether no replica is known to have all committed records, because the last ISR member has crashed or lost records.

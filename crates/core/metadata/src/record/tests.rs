@@ -19,6 +19,7 @@ fn of_topics() -> Vec<MetadataRecord> {
         TopicRecord {
             name: "a.b".to_owned(),
             topic_id: AN_ID,
+            raises_min_isr: false,
             unknown_tagged_fields: TaggedFields::default(),
         }
         .into(),

@@ -10,6 +10,9 @@ use uuid::Uuid;
 pub struct TopicRecord {
     pub name: String,
     pub topic_id: Uuid,
+    /// Whether `min.insync.replicas` defaults to 2 while the topic has three or more replicas. Since level 8.
+    #[field(versions = "0+", tag = 0)]
+    pub raises_min_isr: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 

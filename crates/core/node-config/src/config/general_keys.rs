@@ -130,7 +130,8 @@ pub(crate) const BROKER_KEYS: &[ConfigKey] = &[
             max: i16::MAX as i32,
         },
         Some("1"),
-        "Replication factor of topics that are created automatically or with -1.",
+        "Replication factor of topics that are created automatically or with -1. If it is not set, it is 3 once three brokers are \
+         registered.",
     ),
     key(
         "delegation.token.expiry.check.interval.ms",

@@ -86,10 +86,9 @@ impl LocalReplica {
         Some(self.lock().ok()?.role().leader(LeaderEpoch::NONE).ok()?.progress())
     }
 
-    /// Whether a crash of the machine can take no acknowledged record from this replica.
+    /// Whether a crash of the machine can take no committed record from this replica.
     pub fn always_syncs(&self) -> bool {
-        self.lock()
-            .is_ok_and(|state| state.storage.settings.always_syncs(state.replica.replica_count()))
+        self.lock().is_ok_and(|state| state.storage.settings.always_syncs())
     }
 
     /// Logs and counts the records that are given up, if `assignment` replaces this leader before its successor has caught up.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dohle_metadata::topic_name;
 use dohle_protocol::id::{LeaderEpoch, Offset};
-use dohle_replication::{AppendFailure, Appended, CheckpointReason, EpochEnd, LogEnd, ReplicaLog, Truncation, WriteError};
+use dohle_replication::{Acks, AppendFailure, Appended, CheckpointReason, EpochEnd, LogEnd, ReplicaLog, Truncation, WriteError};
 use dohle_service::{bulk, clock};
 use dohle_storage::{
     AppendContext, AppendError, AppendInfo, AppendOrigin, LogError, PartitionLog, PendingBatch, ReadView, epoch_cache, with_inline_writes,
@@ -36,7 +36,7 @@ pub(super) struct ReplicaStorage {
     /// Compaction has relied on records that the leader lacks, so a truncation would leave this log without keys that the leader has.
     pub(super) needs_copy: bool,
     services: Arc<ReplicaServices>,
-    /// The policy in `settings` that applies to the present size of the ISR.
+    /// The policy that the log is set up for. It follows `settings` when the replica applies them.
     flush: FlushPolicy,
     /// Whether a follower's write error was logged, and no append has succeeded since.
     has_logged_error: bool,
@@ -74,7 +74,7 @@ impl ReplicaStorage {
             set_aside: SetAsideState::default(),
             needs_copy: false,
             services: Arc::clone(services),
-            flush: settings.flush(1),
+            flush: settings.flush,
             has_logged_error: false,
         };
         storage.attach_journal();
@@ -86,9 +86,9 @@ impl ReplicaStorage {
         self.log.set_journaled(self.flush == FlushPolicy::Commit);
     }
 
-    /// Lets large appends stay in memory until their sync, if every acknowledgement needs one. Call it when settings or replicas change.
-    pub(super) fn defer_writes_if_safe(&mut self, replica_count: usize) {
-        if self.settings.always_syncs(replica_count) {
+    /// Lets large appends stay in memory until their sync, if every commit needs one. Call it when settings or replicas change.
+    pub(super) fn defer_writes_if_safe(&mut self) {
+        if self.settings.always_syncs() {
             self.log.defer_writes(Arc::clone(&self.services.write_buffers));
         }
     }
@@ -338,7 +338,15 @@ impl ReplicaLog for ReplicaStorage {
         };
         // Only a client's append writes on this thread: a coordinator holds its shard's lock, which a hung disk must not block.
         let is_from_client = context.origin == AppendOrigin::Client;
-        let info = match with_inline_writes(is_from_client, || self.log.append_as_leader(new.batch, append)) {
+        // An acknowledged record has to survive a crash of the process, so it must not stay in a write buffer.
+        let skips_sync = context.acks == Acks::Leader && new.is_replicated && self.settings.acks_one_skips_sync;
+        let appended = with_inline_writes(is_from_client, || {
+            if skips_sync {
+                self.log.stop_deferring_writes().map_err(AppendError::Storage)?;
+            }
+            self.log.append_as_leader(new.batch, append)
+        });
+        let info = match appended {
             Ok(info) => info,
             Err(error) => return Err(self.on_leader_error(error, new.is_replicated)),
         };
@@ -409,8 +417,8 @@ impl ReplicaLog for ReplicaStorage {
         self.log.delete_records_before(offset)
     }
 
-    fn update_flush_policy(&mut self, isr_size: usize) -> bool {
-        let flush = self.settings.flush(isr_size);
+    fn update_flush_policy(&mut self, _: usize) -> bool {
+        let flush = self.settings.flush;
         let has_changed = self.flush != flush;
         if has_changed {
             self.flush = flush;

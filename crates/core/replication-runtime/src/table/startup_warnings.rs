@@ -25,7 +25,7 @@ impl ReplicaTable {
     /// others.
     pub(super) fn warn_of_unsynced(&self, assignments: &[TopicAssignment]) {
         let found = self.found.lock();
-        let unsynced = assignments.iter().filter(|topic| !topic.settings.replication.always_syncs(1));
+        let unsynced = assignments.iter().filter(|topic| !topic.settings.replication.always_syncs());
         let unreplicated = unsynced.flat_map(|topic| {
             let partitions = topic.partitions.iter().filter(|(_, assignment)| assignment.replicas.len() == 1);
             partitions.map(move |(index, _)| (topic, *index))

@@ -99,7 +99,7 @@ impl Leader {
     /// The end of the records that satisfy `acks=1`. The high watermark does not pass it either.
     #[inline]
     pub(crate) fn acknowledged_end(&self) -> Offset {
-        let own = self.ackable_end();
+        let own = self.acks_one_ackable_end();
         let Some(handover) = &self.handover else { return own };
         match handover.stage {
             Stage::CatchingUp { limit, .. } => own.min(limit),

@@ -67,8 +67,7 @@ impl Link {
         let rules = PartitionConfig {
             durability: Durability::Synced,
             durability_alone: Durability::Synced,
-            min_insync_replicas: 1,
-            replica_lag_time_ms_max: 30_000,
+            ..PartitionConfig::default()
         };
         let partition = |_| Partition {
             leader_end: 0,

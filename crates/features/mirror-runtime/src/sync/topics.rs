@@ -174,7 +174,7 @@ pub(crate) async fn describe(host: &Host, source: &Source, topics: &[&Topic]) ->
     let defaults = describe_topic(
         &BTreeMap::new(),
         BrokerView::of(&image, host.node.services.me, host.node.config.values.as_map()),
-        false,
+        1,
     );
     let mut described = Described::default();
     for topics in topics.chunks(RESOURCES_PER_REQUEST) {

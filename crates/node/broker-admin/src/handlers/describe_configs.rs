@@ -13,6 +13,7 @@ use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::coordinator_flush::SyncLag;
 use dohle_metadata::config::described::{DescribedConfig, describe_broker, describe_client_metrics, describe_group, describe_topic};
 use dohle_metadata::config::listener;
+use dohle_metadata::config::replication::{REPLICATION_FACTOR, default_replication_factor};
 use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::config::source::ConfigSource;
 use dohle_metadata::config::topic_config::{FlushPolicy, TopicConfig};
@@ -97,7 +98,7 @@ fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) ->
             let topic = image
                 .topic(name)
                 .ok_or_else(|| (ErrorCode::UnknownTopicOrPartition, format!("there is no topic {name}")))?;
-            let mut configs = describe_topic(image.topic_config(name), view, topic.is_replicated());
+            let mut configs = describe_topic(image.topic_config(name), view, topic.default_min_isr());
             // Show the effective compaction lag, which backups raise for this topic.
             if name == topic_name::CONSUMER_OFFSETS
                 && let Some(lag) = configs.iter_mut().find(|config| config.name == "min.compaction.lag.ms")
@@ -119,7 +120,11 @@ fn describe(broker: &BrokerState, image: &ClusterImage, kind: i8, name: &str) ->
         }
         ConfigResource::BROKER if name == me.0.to_string() => {
             let configs = describe_broker(&config::shown_keys(view), view).into_iter();
-            Ok(configs.filter(|config| !is_unset_throttle(config)).collect())
+            let in_force = |config: DescribedConfig| match config.name {
+                REPLICATION_FACTOR => config.with_default(default_replication_factor(image)),
+                _ => config,
+            };
+            Ok(configs.filter(|config| !is_unset_throttle(config)).map(in_force).collect())
         }
         ConfigResource::BROKER => Err((
             ErrorCode::InvalidRequest,

@@ -8,6 +8,7 @@ use dohle_broker::offsets_compaction;
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::config::coordinator_flush::SyncLag;
 use dohle_metadata::config::policy::{TopicPolicy, deletes_by_broker_default};
+use dohle_metadata::config::replication;
 use dohle_metadata::config::topic_config::{self, TopicCompression, TopicConfig};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::{PartitionImage, TopicImage};
@@ -28,7 +29,7 @@ pub(crate) struct Assignments<'a> {
     producer_id_expiration_ms: i64,
     replica_lag_time_ms_max: i64,
     config: &'a NodeConfig,
-    /// The settings of every topic that has no configuration of its own.
+    /// The settings of every topic that has no configuration of its own, apart from `min.insync.replicas`.
     default_settings: OnceCell<TopicSettings>,
     served_sync_lag: OnceCell<SyncLag>,
 }
@@ -73,17 +74,20 @@ impl<'a> Assignments<'a> {
         }
     }
 
-    /// The flush policy that all partitions of the topic guarantee for acknowledged records. Replicated topics have their own.
     pub(crate) fn flush_policy(&self, topic: &str) -> topic_config::FlushPolicy {
+        self.topic_config(topic).flush_policy
+    }
+
+    /// Whether all replicas of the topic sync a record before it is committed. Brokers of 0.7.0 do that by default only for sole replicas.
+    pub(super) fn commits_synced(&self, topic: &str) -> bool {
         let config = self.topic_config(topic);
-        match self.image.topic(topic).is_some_and(|topic| topic.is_replicated()) {
-            true => config.flush_policy_replicated,
-            false => config.flush_policy,
-        }
+        let is_replicated = || self.image.topic(topic).is_some_and(|topic| topic.is_replicated());
+        let may_differ = !config.is_flush_policy_explicit && !self.image.features().leaders_release_elr() && is_replicated();
+        config.flush_policy == topic_config::FlushPolicy::Commit && !may_differ
     }
 
     pub(crate) fn min_insync_replicas(&self, topic: &str) -> usize {
-        self.settings(topic).replication.min_insync_replicas
+        replication::min_isr(self.image, topic, self.view)
     }
 
     pub(crate) fn settings(&self, topic: &str) -> TopicSettings {
@@ -116,7 +120,9 @@ impl<'a> Assignments<'a> {
             return settings;
         }
         if overrides.is_empty() && !is_internal(topic) && !is_protected {
-            return self.default_settings.get_or_init(|| self.resolve(topic)).clone();
+            let mut settings = self.default_settings.get_or_init(|| self.resolve(topic)).clone();
+            settings.replication.min_insync_replicas = self.min_insync_replicas(topic);
+            return settings;
         }
         self.resolve(topic)
     }
@@ -134,7 +140,6 @@ impl<'a> Assignments<'a> {
         let mut config = TopicConfig::resolve(self.image.topic_config(topic), self.view);
         if self.is_raised_to_commit(topic) {
             config.flush_policy = topic_config::FlushPolicy::Commit;
-            config.flush_policy_replicated = topic_config::FlushPolicy::Commit;
         }
         config
     }
@@ -148,15 +153,15 @@ impl<'a> Assignments<'a> {
                 retention_needs_approval: protected && deletes_by_broker_default(self.image.topic_config(topic), self.view),
                 ..self.log_config(&config)
             }),
-            replication: self.replication(&config),
+            replication: self.replication(topic, &config),
         }
     }
 
-    fn replication(&self, config: &TopicConfig) -> ReplicationSettings {
+    fn replication(&self, topic: &str, config: &TopicConfig) -> ReplicationSettings {
         ReplicationSettings {
-            flush_alone: flush_policy(config.flush_policy, config),
-            flush_replicated: flush_policy(config.flush_policy_replicated, config),
-            min_insync_replicas: usize::try_from(config.min_insync_replicas).unwrap_or(1),
+            flush: flush_policy(config),
+            acks_one_skips_sync: !config.is_flush_policy_explicit,
+            min_insync_replicas: self.min_insync_replicas(topic),
             replica_lag_time_ms_max: self.replica_lag_time_ms_max,
         }
     }
@@ -198,8 +203,8 @@ impl<'a> Assignments<'a> {
     }
 }
 
-fn flush_policy(policy: topic_config::FlushPolicy, config: &TopicConfig) -> FlushPolicy {
-    match policy {
+fn flush_policy(config: &TopicConfig) -> FlushPolicy {
+    match config.flush_policy {
         topic_config::FlushPolicy::Commit => FlushPolicy::Commit,
         topic_config::FlushPolicy::Os => FlushPolicy::Os,
         topic_config::FlushPolicy::Interval => {

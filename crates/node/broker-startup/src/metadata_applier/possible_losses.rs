@@ -1,6 +1,5 @@
 //! Decides whether an election without a complete replica may have lost acknowledged records, and reports that.
 
-use dohle_metadata::config::topic_config::FlushPolicy;
 use dohle_metadata::delta::PartitionDelta;
 use dohle_metadata::image::topics::{PartitionImage, TopicImage};
 use dohle_protocol::id::{Offset, PartitionIndex};
@@ -19,7 +18,7 @@ pub(super) fn follows(node: &ReplicaNode, assignments: &Assignments<'_>, change:
 /// A broker without the log leaves the warning to those that have it.
 pub(super) fn was_never_written(node: &ReplicaNode, assignments: &Assignments<'_>, topic: &str, index: PartitionIndex) -> bool {
     let replica = node.replicas.topic(topic).and_then(|topic| topic.replica(index.0).ok().cloned());
-    assignments.flush_policy(topic) == FlushPolicy::Commit
+    assignments.commits_synced(topic)
         && replica.is_none_or(|it| it.loss().is_none() && it.inspect(|log| log.log_end_offset()) == Ok(Offset::ZERO))
 }
 

@@ -34,7 +34,7 @@ impl Layers {
 }
 
 fn describe(overrides: &[(&str, &str)], layers: &Layers, name: &str) -> DescribedConfig {
-    let all = describe_topic(&map(overrides), layers.view(), false);
+    let all = describe_topic(&map(overrides), layers.view(), 1);
     all.into_iter().find(|config| config.name == name).unwrap()
 }
 
@@ -185,33 +185,35 @@ fn a_password_is_never_shown() {
 }
 
 #[test]
-fn a_replicated_topic_is_described_with_the_flush_policy_in_force() {
-    let commit = [("flush.policy", "commit")];
-    for (overrides, file, expected) in [
-        (&[][..], &[][..], "os"),
-        (&commit[..], &[][..], "commit"),
-        (&[("flush.messages", "1")][..], &[][..], "commit"),
-        (&[("flush.messages", "2")][..], &[][..], "interval"),
-        (&[("flush.ms", "0")][..], &[][..], "commit"),
-        (&[("flush.ms", "1000")][..], &[][..], "interval"),
-        (&[("flush.messages", "1"), ("flush.policy", "os")][..], &[][..], "os"),
-        (&[("flush.messages", "1")][..], &[("log.flush.interval.ms", "50")][..], "commit"),
+fn only_flush_policy_can_weaken_the_default() {
+    // Each case has the topic's settings, the broker's, the policy, and whether that is explicit.
+    for (overrides, file, expected, is_explicit) in [
+        (&[][..], &[][..], "commit", false),
+        (&[("flush.policy", "commit")][..], &[][..], "commit", true),
+        (&[("flush.messages", "1")][..], &[][..], "commit", true),
+        (&[("flush.messages", "2")][..], &[][..], "commit", false),
+        (&[("flush.ms", "0")][..], &[][..], "commit", true),
+        (&[("flush.ms", "1000")][..], &[][..], "commit", false),
+        (&[("flush.messages", "1"), ("flush.policy", "os")][..], &[][..], "os", true),
         (
             &[("flush.messages", "9223372036854775807")][..],
             &[("log.flush.interval.messages", "1")][..],
-            "os",
+            "commit",
+            false,
         ),
-        (&[][..], &[("log.flush.interval.messages", "1")][..], "commit"),
-        (&[][..], &[("log.flush.scheduler.interval.ms", "50")][..], "interval"),
-        (&[][..], &[("log.flush.policy", "commit")][..], "commit"),
-        (&[][..], &[("log.flush.policy", "interval")][..], "interval"),
+        (&[][..], &[("log.flush.interval.messages", "1")][..], "commit", true),
+        (&[][..], &[("log.flush.interval.ms", "50")][..], "commit", false),
+        (&[][..], &[("log.flush.scheduler.interval.ms", "50")][..], "commit", false),
+        (&[][..], &[("log.flush.policy", "commit")][..], "commit", true),
+        (&[][..], &[("log.flush.policy", "interval")][..], "interval", true),
     ] {
-        let overrides = map(overrides);
         let layers = Layers::of_file(file);
-        let in_force = TopicConfig::resolve(&overrides, layers.view()).flush_policy_replicated;
-        let all = describe_topic(&overrides, layers.view(), true);
-        let shown = all.iter().find(|config| config.name == "flush.policy").unwrap();
-        assert_eq!((in_force.name(), shown.value.as_deref()), (expected, Some(expected)));
-        assert_eq!(shown.synonyms[0].value, shown.value);
+        let config = TopicConfig::resolve(&map(overrides), layers.view());
+        let shown = describe(overrides, &layers, "flush.policy");
+        assert_eq!(
+            (config.flush_policy.name(), shown.value.as_deref(), config.is_flush_policy_explicit),
+            (expected, Some(expected), is_explicit),
+            "{overrides:?} {file:?}"
+        );
     }
 }

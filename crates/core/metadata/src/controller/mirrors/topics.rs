@@ -148,6 +148,7 @@ impl Controller {
             return Err(invalid("It is internal."));
         }
         let brokers = i16::try_from(draft.image().brokers().len()).unwrap_or(i16::MAX);
+        let by_default = i16::try_from(self.default_replication_factor(draft.image())).unwrap_or(i16::MAX);
         let mut configs = to_map(&link.settings.topic_config);
         configs.retain(|key, _| source.name != topic_name::SCHEMAS || key != tiering::ENABLE);
         add_source_config(&mut configs, source);
@@ -160,7 +161,7 @@ impl Controller {
             name: source.name.clone(),
             num_partitions: source.leader_epochs.len() as i32,
             replication_factor: match link.settings.replication_factor {
-                -1 => source.replication_factor.min(brokers),
+                -1 => source.replication_factor.max(by_default).min(brokers),
                 configured => configured,
             },
             configs: configs.collect(),

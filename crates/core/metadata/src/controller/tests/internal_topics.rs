@@ -2,21 +2,17 @@
 
 use super::*;
 use crate::config::coordinator_flush::SyncLag;
-use crate::controller::internal_topics::internal_replication_factor;
+use crate::controller::internal_topics::request_replicas;
 use crate::topic_name::CONSUMER_OFFSETS;
 
 #[test]
-fn an_internal_topic_has_as_many_replicas_as_there_are_brokers_up_to_three() {
-    for (brokers, configured, factor) in [
-        (0, None, 1),
-        (1, None, 1),
-        (2, None, 2),
-        (3, None, 3),
-        (5, None, 3),
-        (5, Some(4), 4),
-    ] {
-        let cluster = Cluster::of(brokers);
-        assert_eq!(internal_replication_factor(&cluster.image, configured), factor);
+fn an_internal_topic_gets_three_replicas_also_while_a_broker_is_down() {
+    for (brokers, configured, factor) in [(2, 3, 1), (3, 3, 3), (3, 2, 2), (5, 5, 4)] {
+        let mut cluster = Cluster::of(brokers);
+        cluster.fence(2);
+        let mut wanted = topic(CONSUMER_OFFSETS, 1, -1);
+        request_replicas(&mut wanted, &cluster.image, configured);
+        assert_eq!(cluster.create(wanted).replication_factor, factor);
     }
 }
 
@@ -71,22 +67,19 @@ fn an_internal_topic_does_not_grow_beyond_what_is_configured() {
 #[test]
 fn a_coordinators_topic_is_synced_if_a_served_topic_is_synced_sooner() {
     let map = |text: &str| BTreeMap::from_iter(text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())));
-    // Each case lists a topic, its replication factor, its flush setting, the broker's, the coordinator topic's, and the result.
-    for case @ (name, replicas, served, file, own, requires_commit) in [
-        ("t", 3, "", "", "", false),
-        ("t", 1, "", "", "", true),
-        ("t", 1, "", "log.flush.policy=os", "", false),
-        ("t", 3, "flush.policy=commit", "", "", true),
-        ("t", 3, "flush.policy=commit", "log.flush.policy=os", "", true),
-        ("t", 3, "flush.policy=commit", "", "flush.policy=os", false),
-        ("t", 3, "flush.messages=1", "", "", true),
-        ("t", 3, "", "log.flush.policy=interval", "", false),
-        ("t", 3, "flush.ms=10", "log.flush.policy=interval", "", true),
-        ("_schemas", 3, "flush.policy=commit", "", "", false),
+    // Each case lists a topic, its flush setting, the broker's, the coordinator topic's, and the result.
+    for case @ (name, served, file, own, requires_commit) in [
+        ("t", "", "log.flush.policy=os", "", false),
+        ("t", "flush.policy=commit", "log.flush.policy=os", "", true),
+        ("t", "flush.policy=commit", "", "flush.policy=os", false),
+        ("t", "flush.messages=1", "log.flush.policy=os", "", false),
+        ("t", "", "log.flush.policy=interval", "", false),
+        ("t", "flush.ms=10", "log.flush.policy=interval", "", true),
+        ("_schemas", "flush.policy=commit", "log.flush.policy=os", "", false),
     ] {
         let mut cluster = Cluster::of(3);
         cluster.topic("other", 1, 3);
-        cluster.topic(name, 1, replicas);
+        cluster.topic(name, 1, 3);
         for (key, value) in map(served) {
             cluster.set_topic_config(name, &key, &value);
         }
@@ -101,7 +94,7 @@ fn a_coordinators_topic_is_synced_if_a_served_topic_is_synced_sooner() {
 fn a_broker_that_joins_while_the_request_is_on_its_way_gets_replicas_too() {
     for (configured, expected) in [(3, 3), (2, 2), (5, 4)] {
         let mut wanted = topic(CONSUMER_OFFSETS, 5, -1);
-        crate::controller::internal_topics::request_replicas(&mut wanted, &Cluster::of(1).image, configured);
+        request_replicas(&mut wanted, &Cluster::of(1).image, configured);
         assert_eq!(wanted.replication_factor, 1);
         assert_eq!(Cluster::of(4).create(wanted).replication_factor, expected);
     }

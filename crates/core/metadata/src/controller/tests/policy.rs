@@ -88,7 +88,7 @@ fn new_topics_follow_the_rules_and_the_nodes_own_topics_need_not() {
         accepted(set_default(&mut cluster, rule, value));
     }
     refused(create(&mut cluster, topic("team-a", 4, 2)), MIN_REPLICATION_FACTOR);
-    refused(create(&mut cluster, topic("team-a", -1, -1)), MIN_REPLICATION_FACTOR);
+    accepted(create(&mut cluster, topic("team-b", -1, -1)));
     let assigned = with_replicas(topic("team-a", -1, -1), &[(0, &[1, 2])]);
     refused(create(&mut cluster, assigned), MIN_REPLICATION_FACTOR);
     refused(create(&mut cluster, topic("team-a", 5, 3)), MAX_PARTITIONS);
@@ -118,9 +118,9 @@ fn min_insync_replicas_cannot_be_lowered_in_any_way() {
     cluster.topic("old", 1, 3);
     accepted(set_default(&mut cluster, MIN_INSYNC_REPLICAS, "2"));
     let safe = |factor| with_configs(topic("t", 1, factor), &[(KEY, Some("2"))]);
-    refused(create(&mut cluster, topic("t", 1, 3)), MIN_INSYNC_REPLICAS);
+    refused(create(&mut cluster, topic("t", 1, 2)), MIN_INSYNC_REPLICAS);
     refused(create(&mut cluster, safe(1)), MIN_INSYNC_REPLICAS);
-    accepted(create(&mut cluster, safe(3)));
+    accepted(create(&mut cluster, safe(2)));
     refused(set(&mut cluster, (TOPIC, "t"), KEY, "1"), MIN_INSYNC_REPLICAS);
     refused(cluster.set_config(TOPIC, "t", &[(KEY, DELETE, None)]), MIN_INSYNC_REPLICAS);
     refused(replace(&mut cluster, (TOPIC, "t"), "segment.ms", "1000"), MIN_INSYNC_REPLICAS);
@@ -129,6 +129,19 @@ fn min_insync_replicas_cannot_be_lowered_in_any_way() {
     accepted(cluster.set_config(TOPIC, "t", &[(KEY, DELETE, None)]));
     refused(set_default(&mut cluster, KEY, "1"), MIN_INSYNC_REPLICAS);
     refused(cluster.set_config(BROKER, "", &[(KEY, DELETE, None)]), MIN_INSYNC_REPLICAS);
+}
+
+#[test]
+fn the_default_minimum_meets_the_policy_and_cannot_be_lowered() {
+    const KEY: &str = "min.insync.replicas";
+    let mut cluster = cluster();
+    accepted(set_default(&mut cluster, MIN_INSYNC_REPLICAS, "2"));
+    accepted(create(&mut cluster, topic("t", -1, -1)));
+    refused(set(&mut cluster, (TOPIC, "t"), KEY, "1"), MIN_INSYNC_REPLICAS);
+    refused(set_default(&mut cluster, KEY, "1"), MIN_INSYNC_REPLICAS);
+    refused(reassign(&mut cluster, Some(&[1, 2])), MIN_INSYNC_REPLICAS);
+    accepted(set(&mut cluster, (TOPIC, "t"), KEY, "2"));
+    accepted(reassign(&mut cluster, Some(&[1, 2])));
 }
 
 #[test]
@@ -204,10 +217,10 @@ fn a_new_topic_is_checked_against_the_files_of_the_brokers() {
     let mut cluster = cluster();
     accepted(set_default(&mut cluster, MIN_INSYNC_REPLICAS, "2"));
     for id in 1..=3 {
-        refused(create(&mut cluster, topic("t", 1, 3)), MIN_INSYNC_REPLICAS);
+        refused(create(&mut cluster, topic("t", 1, 2)), MIN_INSYNC_REPLICAS);
         report_file(&mut cluster, id, "min.insync.replicas", "2");
     }
-    accepted(create(&mut cluster, topic("t", 1, 3)));
+    accepted(create(&mut cluster, topic("t", 1, 2)));
 }
 
 #[test]

@@ -1,19 +1,17 @@
 //! Tests that a large append stays in memory only where nothing is acknowledged without a sync, and that no append waits for one.
 
 use bytes::Bytes;
+use dohle_replication::Acks;
 use dohle_storage::Disk;
 use dohle_storage::disk::Operation;
 
 use super::replicated::{ME, OTHER, ask, of_two, records};
 use super::*;
 
-const DEFAULTS: (FlushPolicy, FlushPolicy) = (FlushPolicy::Commit, FlushPolicy::Os);
-const COMMIT: (FlushPolicy, FlushPolicy) = (FlushPolicy::Commit, FlushPolicy::Commit);
-
-fn settings((flush_alone, flush_replicated): (FlushPolicy, FlushPolicy)) -> ReplicationSettings {
+fn defaults() -> ReplicationSettings {
     ReplicationSettings {
-        flush_alone,
-        ..flush_replicated.into()
+        acks_one_skips_sync: true,
+        ..FlushPolicy::Commit.into()
     }
 }
 
@@ -24,13 +22,16 @@ fn large_batch() -> Bytes {
 }
 
 /// Appends as the leader or as a follower while no sync can begin, calls `change`, and returns whether the batch is in the file then.
-fn is_written(disk: &FaultyDisk, replica: &Arc<LocalReplica>, change: impl FnOnce()) -> bool {
+fn is_written(disk: &FaultyDisk, replica: &Arc<LocalReplica>, acks: Acks, change: impl FnOnce()) -> bool {
     let directory = replica.directory();
     directory.committer().drain();
     let _no_sync = directory.committer().hold();
     if replica.check_leader().is_ok() {
         let wait = Arc::new(ProduceWait::default());
-        let context = ProduceContext::of_coordinator(LeaderEpoch::NONE, 1);
+        let context = ProduceContext {
+            acks,
+            ..ProduceContext::of_coordinator(LeaderEpoch::NONE, 1)
+        };
         replica.append(large_batch(), context, || wait.ticket(0).into()).unwrap();
     } else {
         replica.on_fetch_response(ask(replica).token, records(0), large_batch(), Instant::now());
@@ -42,27 +43,26 @@ fn is_written(disk: &FaultyDisk, replica: &Arc<LocalReplica>, change: impl FnOnc
 }
 
 #[test]
-fn a_write_is_deferred_only_in_a_partition_that_always_syncs() {
+fn a_write_is_deferred_only_if_its_acknowledgement_waits_for_the_sync() {
     let alone = Assignment::alone(ME, LeaderEpoch(0));
-    for (policies, assignment, waits) in [
-        (DEFAULTS, alone.clone(), true),
-        ((FlushPolicy::Os, FlushPolicy::Os), alone, false),
-        // The ISR may grow before this broker applies the change, so the write is not deferred.
-        (DEFAULTS, of_two(ME, 0, &[ME]), false),
-        // A follower's fetch offset acknowledges records without a sync, so the write is not deferred.
-        (DEFAULTS, of_two(OTHER, 0, &[OTHER]), false),
-        (COMMIT, of_two(ME, 0, &[ME, OTHER]), true),
-        (COMMIT, of_two(OTHER, 0, &[OTHER]), true),
+    let leading = of_two(ME, 0, &[ME, OTHER]);
+    for (settings, assignment, acks, waits) in [
+        (defaults(), alone.clone(), Acks::Leader, true),
+        (FlushPolicy::Os.into(), alone, Acks::All, false),
+        (defaults(), leading.clone(), Acks::All, true),
+        (defaults(), leading.clone(), Acks::Leader, false),
+        (FlushPolicy::Commit.into(), leading, Acks::Leader, true),
+        (defaults(), of_two(OTHER, 0, &[OTHER]), Acks::All, true),
     ] {
         let disk = FaultyDisk::new();
-        let replica = replica_on(&disk, settings(policies));
+        let replica = replica_on(&disk, settings);
         replica.assign(&assignment);
-        assert_eq!(is_written(&disk, &replica, || {}), !waits, "{policies:?} {assignment:?}");
+        assert_eq!(
+            is_written(&disk, &replica, acks, || {}),
+            !waits,
+            "{settings:?} {assignment:?} {acks:?}"
+        );
     }
-}
-
-fn add_a_replica(replica: &Arc<LocalReplica>) {
-    assert!(replica.assign(&of_two(ME, 1, &[ME])));
 }
 
 fn stop_syncing(replica: &Arc<LocalReplica>) {
@@ -74,17 +74,15 @@ fn stop_syncing(replica: &Arc<LocalReplica>) {
 
 #[test]
 fn deferred_writes_are_flushed_when_syncing_stops_or_the_directory_goes_offline() {
-    for change in [add_a_replica, stop_syncing] {
-        for fails in [false, true] {
-            let disk = FaultyDisk::new();
-            let replica = replica_on(&disk, settings(DEFAULTS));
-            replica.assign(&Assignment::alone(ME, LeaderEpoch(0)));
-            disk.fail(Operation::Write, ".log", io::ErrorKind::StorageFull, u64::from(fails));
-            assert_eq!(is_written(&disk, &replica, || change(&replica)), !fails);
-            assert_eq!(replica.directory().is_offline(), fails);
-            if fails {
-                assert_eq!(replica.writable_epoch(), Err(ErrorCode::KafkaStorageError));
-            }
+    for fails in [false, true] {
+        let disk = FaultyDisk::new();
+        let replica = replica_on(&disk, defaults());
+        replica.assign(&Assignment::alone(ME, LeaderEpoch(0)));
+        disk.fail(Operation::Write, ".log", io::ErrorKind::StorageFull, u64::from(fails));
+        assert_eq!(is_written(&disk, &replica, Acks::All, || stop_syncing(&replica)), !fails);
+        assert_eq!(replica.directory().is_offline(), fails);
+        if fails {
+            assert_eq!(replica.writable_epoch(), Err(ErrorCode::KafkaStorageError));
         }
     }
 }

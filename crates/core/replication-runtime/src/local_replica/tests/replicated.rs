@@ -438,35 +438,6 @@ fn a_leader_expands_the_isr_and_commits_replicated_records() {
     assert!(matches!(parts, FollowerFetchResult::Diverging(_)), "{parts:?}");
 }
 
-#[test]
-fn a_leader_alone_in_the_isr_syncs_before_it_commits() {
-    let replica = replica_with(ReplicationSettings {
-        flush_replicated: FlushPolicy::Os,
-        ..FlushPolicy::Commit.into()
-    });
-    let assigned = |partition_epoch, isr: &[BrokerId]| Assignment {
-        partition_epoch,
-        ..of_two(ME, 5, isr)
-    };
-    let high_watermark = || replica.view(LeaderEpoch::NONE).unwrap().high_watermark;
-    replica.assign(&assigned(5, &[ME]));
-    for count in 1..20 {
-        append(&replica, Instant::now()).unwrap();
-        assert!(high_watermark() <= replica.positions().unwrap().recovery_point);
-        wait_until_synced(&replica, count);
-        assert_eq!(high_watermark(), Offset(count));
-    }
-    replica.assign(&assigned(6, &[ME, OTHER]));
-    replica.directory().committer().drain();
-    append(&replica, Instant::now()).unwrap();
-    replica.on_follower_fetch(&fetch_of_other(20, 5)).unwrap();
-    assert_eq!(
-        (high_watermark(), replica.positions().unwrap().recovery_point),
-        (Offset(20), Offset(19)),
-        "it is written twice"
-    );
-}
-
 #[tokio::test]
 async fn a_wait_fails_at_once_below_min_insync_replicas() {
     let replica = replica_with(ReplicationSettings {

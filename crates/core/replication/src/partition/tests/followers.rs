@@ -150,6 +150,28 @@ fn a_leader_that_is_alone_in_sync_counts_what_it_has_synced() {
 }
 
 #[test]
+fn acks_one_skips_the_sync_only_beside_another_replica_and_commits_nothing() {
+    let mut partition = leader_of_three(&[1, 2], 1);
+    let by_default = PartitionConfig {
+        acks_one_skips_sync: true,
+        ..rules(Durability::Synced)
+    };
+    assert_eq!(partition.set_rules(by_default), []);
+    assert_eq!(partition.on_append(Offset(11), 100), [Effect::Sync]);
+    assert!(partition.is_acknowledged(Acks::Leader, Offset(11)));
+    assert_eq!(serve(&mut partition, fetch(2, 11), 0), []);
+    assert_eq!(high_watermark(&partition), 10, "the leader has not synced");
+    assert_eq!(partition.on_synced(Offset(11)), []);
+    assert_eq!(high_watermark(&partition), 11);
+
+    assert_eq!(partition.on_assignment(&of_three(6, &[1]), log(11, 11), 0), []);
+    assert_eq!(partition.on_append(Offset(12), 100), [Effect::Sync]);
+    assert!(!partition.is_acknowledged(Acks::Leader, Offset(12)));
+    partition.park_produce(Acks::Leader, Offset(12), "alone");
+    assert_eq!(partition.on_synced(Offset(12)), [acknowledged("alone")]);
+}
+
+#[test]
 fn kip_966_below_min_insync_replicas_nothing_is_committed() {
     let mut partition = leader_of_three(&[1, 2], 2);
     assert_eq!(serve(&mut partition, fetch(2, 10), 0), []);

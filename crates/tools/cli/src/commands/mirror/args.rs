@@ -201,7 +201,7 @@ pub(super) struct Create {
     #[arg(long, value_name = "TIME", value_parser = parse_time_ms, allow_hyphen_values = true, conflicts_with = "failback")]
     #[arg(help = time_help("Except in compacted topics, leave out the records before this time"))]
     pub(super) start_time: Option<i64>,
-    /// Of the copies; by default the source's, but at most the number of brokers
+    /// Of the copies; by default the source's or this cluster's default, whichever is higher, but at most the number of brokers
     #[arg(long, value_name = "N", value_parser = value_parser!(i16).range(1..))]
     pub(super) replication_factor: Option<i16>,
     /// A replication, flush or tiering setting for the copies

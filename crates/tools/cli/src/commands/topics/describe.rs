@@ -114,7 +114,11 @@ async fn readable_configs(admin: &Admin, topics: &[TopicDescription]) -> anyhow:
 }
 
 fn shown(configs: &[ConfigEntry]) -> impl Iterator<Item = &ConfigEntry> {
-    configs.iter().filter(|entry| !entry.is_default() || entry.name == FLUSH_POLICY)
+    let is_always_shown = |entry: &ConfigEntry| match entry.name.as_str() {
+        "min.insync.replicas" => entry.value.as_deref().is_some_and(|value| value != "1"),
+        name => name == FLUSH_POLICY,
+    };
+    configs.iter().filter(move |entry| !entry.is_default() || is_always_shown(entry))
 }
 
 /// A partition, and where its replicas are moved to.
