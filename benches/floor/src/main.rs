@@ -1,8 +1,10 @@
-//! The least that a broker can do, as a yardstick for the bench: one topic with one partition, one file.
+//! The least that a broker can do, as a yardstick for the bench: one log in one file.
 //!
 //! It checks the checksum of a batch, gives it its offset and writes it with one call; it serves fetches with one read and one vectored write, and
 //! wakes those that wait. It validates nothing, indexes nothing on disk, knows no groups, answers requests of a connection one after the other, and
 //! forgets everything at its end. Whoever looks for a broker is in the wrong folder.
+//!
+//! A topic named `NAME.12` shows 12 partitions, so that a producer sends it the same requests as other brokers. They all append to the one log.
 //!
 //! `dohle-floor ADDRESS FILE [MODE]`. Without a mode it never syncs. A `sink` does not even write, which leaves the client's own ceiling. The other
 //! modes sync before they respond, each in one of the ways in `group_commit.rs`.

@@ -47,15 +47,22 @@ pub(crate) fn api_versions(error_code: i16) -> ApiVersionsResponse {
     }
 }
 
+/// A topic named `NAME.12` has 12 partitions, and any other has one.
+fn partition_count(topic: &str) -> i32 {
+    topic.rsplit_once('.').and_then(|(_, count)| count.parse().ok()).unwrap_or(1)
+}
+
 pub(crate) fn metadata(request: MetadataRequest, address: SocketAddr) -> MetadataResponse {
+    let partition = |partition_index: i32| MetadataResponsePartition {
+        partition_index,
+        replica_nodes: vec![0],
+        isr_nodes: vec![0],
+        leader_epoch: 0,
+        ..MetadataResponsePartition::default()
+    };
     let topics = request.topics.unwrap_or_default().into_iter().map(|topic| MetadataResponseTopic {
+        partitions: (0..topic.name.as_deref().map_or(1, partition_count)).map(partition).collect(),
         name: topic.name,
-        partitions: vec![MetadataResponsePartition {
-            replica_nodes: vec![0],
-            isr_nodes: vec![0],
-            leader_epoch: 0,
-            ..MetadataResponsePartition::default()
-        }],
         ..MetadataResponseTopic::default()
     });
     MetadataResponse {
