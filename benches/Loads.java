@@ -89,7 +89,7 @@ public record Loads(Map<String, String> options, Map<String, String> settings) {
     /** Apache's kafka-producer-perf-test at full speed. */
     private String producerTool() throws Exception {
         int records = number("records");
-        var arguments = new ArrayList<>(List.of("--topic", topic(), "--num-records", "" + records, "--record-size", "" + VALUE_BYTES));
+        var arguments = new ArrayList<>(List.of("--topic", topic(), "--num-records", "" + records, "--record-size", "" + number("size")));
         arguments.addAll(List.of("--throughput", "-1", "--command-property"));
         settings.forEach((key, value) -> arguments.add(key + "=" + value));
         var printed = new ByteArrayOutputStream();

@@ -48,6 +48,8 @@ def pytest_addoption(parser):
     parser.addoption("--minutes", type=float, default=plan.MINUTES, help="with --for-page: when the optional tests have to end")
     parser.addoption("--section", choices=list(plan.SECTIONS), help="like --for-page, but only this section, and all of its tests")
     parser.addoption("--restart", action="store_true", help="discard the kept results of the selected tests")
+    parser.addoption("--columns", help="for tuning on three nodes: measures only these, such as dohle,os")
+    parser.addoption("--set", action="append", default=[], metavar="KEY=VALUE", help="for tuning on three nodes: a setting of Dohle's")
 
 
 def pytest_configure(config):
@@ -57,6 +59,9 @@ def pytest_configure(config):
         os.environ["DOHLE_BENCH_QUICK"] = "1"
     if config.option.for_page:
         os.environ["DOHLE_BENCH_FOR_PAGE"] = "1"
+    # In the environment, they are part of the key of the results.
+    os.environ["DOHLE_BENCH_COLUMNS"] = config.option.columns or ""
+    os.environ["DOHLE_BENCH_SETTINGS"] = "\n".join(config.option.set)
 
 
 def pytest_sessionstart(session):
@@ -65,8 +70,9 @@ def pytest_sessionstart(session):
     facts = provenance.describe(data_folder)
     if not option.collectonly:
         session.config.stash[KEPT] = results.Results(pathlib.Path(option.page, "results", results.key(facts, data_folder)))
-    facts |= {"is_quick": option.quick, "is_for_page": option.for_page and not option.keyword, "is_finished": False}
-    facts |= {"method": plan.METHOD, "repeated": [], "failed": [], "left_out": [], "section": option.section}
+    is_for_page = option.for_page and not (option.keyword or option.columns or option.set)
+    facts |= {"is_quick": option.quick, "is_for_page": is_for_page, "is_finished": False}
+    facts |= {"method": plan.METHOD, "setup": plan.SETUP, "repeated": [], "failed": [], "left_out": [], "section": option.section}
     objections = publish.objections_at_start(facts) + (publish.objections_to_renewal(ROOT) if option.section else [])
     if facts["is_for_page"] and not option.quick and objections:
         raise pytest.UsageError(f"this run could not become the page: {'; '.join(objections)}")
@@ -121,7 +127,7 @@ def keep_to_the_time(item, page):
 
 
 def run(item: pytest.Item, following: pytest.Item | None, page: Page) -> Page:
-    """A failure costs the rows that the test has not added yet. In a full run, the test of a headline row gets a second attempt."""
+    """A failure costs the rows that the test has not added yet. In a run for the page, the test of a headline row gets a second attempt."""
     from rounds import Disturbances
 
     name, option = name_of(item), item.config.option
@@ -130,9 +136,9 @@ def run(item: pytest.Item, following: pytest.Item | None, page: Page) -> Page:
     begin = time.monotonic()
     before = {counter: getattr(Disturbances, counter) for counter in results.COUNTERS}
     result = attempt(item, following)
-    headlines = {headline for headline in (*plan.HEADLINES, plan.PRICE_OF_SYNCING) if headline.test == name}
+    headlines = {headline for headline in (*plan.HEADLINES, *plan.PRICES_OF_SYNCING) if headline.test == name}
     lacks_headline = bool(headlines - summary.compared(result).keys())
-    is_repeated = option.for_page and not option.section and lacks_headline and result.facts["outcome"] == "failed"
+    is_repeated = page.facts["is_for_page"] and lacks_headline and result.facts["outcome"] == "failed"
     if is_repeated:
         result = attempt(item, following)
     result.facts |= {counter: getattr(Disturbances, counter) - count for counter, count in before.items()}

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import Any
 
-from plan import CLOUD_MB_PER_S, CLOUD_WRITE_MS, DETAILS, ROUND_TRIP_MS, SECTIONS, WRITE_BACK_S
+from plan import CLOUD_ACCESS_MS, CLOUD_MB_PER_S, CLOUD_OPERATIONS_PER_S, DETAILS, PRODUCTION_ORDER, ROUND_TRIP_MS, SECTIONS, WRITE_BACK_S
 from tables import Goal, Row, Table
 
 
@@ -19,29 +19,33 @@ class Page:
         self.facts = facts
         self.production = Table(
             "Three nodes",
-            f"Three brokers have three replicas, `min.insync.replicas=2` and `acks=all`. A proxy adds a round trip of {ROUND_TRIP_MS} ms "
-            "between them, as between zones. Neither product syncs, which is the default of both, unless a row says `commit`. The data is "
-            f"on a new ext4 with a journal, which is written back every {WRITE_BACK_S} s. The clients are Java's, in a warm JVM, and "
-            "records have 1 KiB. The producer tool is `kafka-producer-perf-test` with its defaults. Latencies are end to end, from four "
-            "producers with `linger.ms=1` through 12 partitions. CPU is the sum over the brokers, without Kafka's JIT compiler.",
+            "Both products have their default durability: Dohle syncs a record on all in-sync replicas before it acknowledges it, and "
+            "Kafka does not sync. The column `os` is Dohle with `flush.policy=os`, which does not sync either. Topics have three replicas, "
+            f"and producers `acks=all`. A proxy adds a round trip of {ROUND_TRIP_MS} ms between the brokers, as between zones. The data is "
+            f"on a new ext4 with a journal, which is written back before each round and every {WRITE_BACK_S} s. {{setup}}\n\n"
+            "Both get their ids, folders, listeners and racks, the rack-aware replica selector, and three partitions for the state of "
+            "transactions. Kafka also gets `min.insync.replicas=2`, which is Dohle's default, and deletes old topics sooner "
+            "(`log.segment.delete.delay.ms=500`, `log.initial.task.delay.ms=1000`). It is warmed up for minutes.\n\n"
+            "The clients are Java's, in a warm JVM. Unless a row says otherwise, records have 1 KiB and go to 12 partitions. The producer "
+            "tool is `kafka-producer-perf-test` at full speed with its defaults. Latencies are end to end, from four producers with "
+            "`linger.ms=1` to one consumer, and a record that is missing 3 s after its round counts as arriving then. CPU is the sum over "
+            "the brokers, without Kafka's JIT compiler.",
             {
-                "cloud-like": f"The cloud-like volume takes {CLOUD_MB_PER_S} MB/s and {CLOUD_WRITE_MS} ms for a write. All brokers share "
-                "it, for one partition with batches of up to 128 KiB. Dohle has all its files there, and Kafka only that partition.",
+                "floor": "The [floor](../../benches/floor) is one minimal broker that syncs one file and replicates nothing, so it shows "
+                "what the client and the disk allow.",
+                "cloud volume": f"A cloud volume is emulated in memory, with {CLOUD_MB_PER_S} MB/s, {CLOUD_OPERATIONS_PER_S:,} "
+                f"operations/s and {CLOUD_ACCESS_MS} ms for each. Dohle has all its files there, and Kafka only the measured partitions.",
+                "later": "The later row gives Dohle the time to [demote the slow broker](../operating/slow-brokers.md), and repeats the "
+                "other columns.",
             },
         )
-        self.loads = Table("More loads on three nodes", "The clusters are the same.", {"TLS": "Only the clients use TLS."})
-        self.java = Table(
-            "One node and Apache's tools",
-            "`kafka-producer-perf-test` and `kafka-consumer-perf-test` at full speed with all their defaults: batches of 16 KiB, five "
-            "requests in flight and `acks=all`. One node of each has its default durability, so Dohle syncs every record before it "
-            "acknowledges it, and Kafka syncs none. Both brokers are warmed up, and each round starts the tool in a new JVM.",
-        )
-        self.steady = Table(
-            "Steady load",
-            "The shape of the OpenMessaging Benchmark on one node: four producers with `linger.ms=1` send records of 1 KiB with random "
-            "keys, and one consumer follows. Latency counts from when a record was due. Dohle syncs every record and Kafka none. The "
-            "baseline is Dohle without syncing.",
-            {"disk writes": "Disk writes are those of the whole device, including the write-back after each round."},
+        self.loads = Table(
+            "More loads on three nodes",
+            "The clusters and clients are those above. {setup}",
+            {
+                "eight consumers": "The consumer of a follower reads one partition, and the eight consumers three.",
+                "TLS": "Only the clients use TLS.",
+            },
         )
         self.pacing = Table(
             "The journal's pacing",
@@ -55,7 +59,7 @@ class Page:
         )
         self.durable = Table(
             "Dohle syncs, Kafka does not",
-            "One node each. Dohle has `flush.policy=commit`, its default for one replica, and syncs every record before it acknowledges "
+            "One node each. Dohle has `flush.policy=commit`, its default, and syncs every record before it acknowledges "
             "it. Kafka has its defaults, and acknowledges what is in the page cache. Under `commit` Dohle writes large appends with "
             "`O_DIRECT`, so the first read of a backlog comes from disk, where Kafka's comes from the page cache.",
         )
@@ -171,6 +175,10 @@ class Page:
         tables = [table.without(details.get(name, ())) for name, table in self.tables.items() if table is not self.floor]
         return [table for table in tables if table.rows]
 
+    def markdown(self, table: Table, with_goals: bool = False) -> str:
+        """`{setup}` in the table's text stands for that of its run."""
+        return table.markdown(with_goals).replace("{setup}", self.run_of(table.rows[0]).get("setup", ""))
+
     @property
     def columns(self) -> set[str]:
         return {name for table in self.tables.values() for row in table.rows for name in row.values}
@@ -194,6 +202,7 @@ class Page:
     def extend(self, other: "Page") -> None:
         for name, table in other.tables.items():
             self.tables[name].rows += table.rows
+        self.production.rows.sort(key=lambda row: [not row.measure.startswith(start) for start in PRODUCTION_ORDER])
 
     def find(self, key: str) -> Row | None:
         return next((row for table in self.tables.values() for row in table.rows if row.key == key), None)

@@ -87,6 +87,7 @@ class Floor(Peer):
     """The least that a broker can do; `mode` says how it writes, and as a `sink` it does not."""
 
     name = "floor"
+    PROGRAM = RELEASE / "dohle-floor"
 
     def __init__(self, folder, mode=None):
         self.folder = pathlib.Path(folder)
@@ -97,7 +98,7 @@ class Floor(Peer):
         self.folder.mkdir(parents=True, exist_ok=True)
         port = free_port()
         self.address = f"127.0.0.1:{port}"
-        self.process = subprocess.Popen([RELEASE / "dohle-floor", self.address, self.folder / "log", *self.word])
+        self.process = subprocess.Popen([self.PROGRAM, self.address, self.folder / "log", *self.word])
         deadline = time.monotonic() + 60
         while not answers(port):
             assert self.process.poll() is None and time.monotonic() < deadline

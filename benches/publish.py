@@ -2,7 +2,7 @@
 The run of a section replaces only that section.
 
 python publish.py BENCHMARKS_JSON
-python publish.py --check-section NAME    prints `programs` if it needs more of the workspace than the broker
+python publish.py --check-section NAME    prints the packages that it needs besides the broker
 """
 
 import pathlib
@@ -56,7 +56,7 @@ def objections_to_section(run: Page, published: Page) -> list[str]:
 def objections_to_run(facts: Mapping[str, Any]) -> list[str]:
     found = objections_at_start(facts)
     if facts["is_quick"] or not facts["is_for_page"]:
-        found.append("it was made with --quick, --all or --only")
+        found.append("it was made with --quick, --all, --only or an option for tuning")
     if facts.get("method") != METHOD:
         found.append("it was measured by another method than the page describes")
     if not facts["is_finished"]:
@@ -119,7 +119,7 @@ if __name__ == "__main__":
         case ["--check-section", name]:
             if name not in SECTIONS:
                 raise SystemExit(f"unknown section `{name}`; there are {', '.join(SECTIONS)}")
-            print("programs" if SECTIONS[name].needs_programs else "")
+            print(*SECTIONS[name].programs)
         case [source]:
             publish(pathlib.Path(source), ROOT)
         case _:

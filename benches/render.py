@@ -25,8 +25,6 @@ within a row, because the sections come from different [runs](#runs). A row may 
 
 Kafka has a heap of 1 GiB and the G1 collector. Broker CPU is the user and system time of the process, with the write-back that it starts itself,
 but without the kernel's.
-Unless a section names other clients, they are [librdkafka's](../../benches/load), with `acks=all` and batches of up to 1 MB. Produce
-latency is measured with `linger.ms=0` and five requests in flight.
 """
 
 REPEATING = f"""## Run it yourself
@@ -34,12 +32,12 @@ REPEATING = f"""## Run it yourself
 | Command | Result |
 |---|---|
 | `cargo xtask bench` | Measures for up to {MINUTES} minutes, and rewrites this page and the README's figures. Needs a clean work tree. |
-| `cargo xtask bench --section NAME` | Measures and replaces one section: {", ".join(f"`{name}`" for name in SECTIONS)}. |
+| `cargo xtask bench --section NAME` | Measures one section, and adds or replaces it: {", ".join(f"`{name}`" for name in SECTIONS)}. |
 | `cargo xtask bench --all` | Measures these and many more loads. Takes hours, and writes to `target/bench`. |
 | `cargo xtask bench --only keeper` | Runs the tests in [benches](../../benches) with that word in their name, and writes to `target/bench`. |
 
 `--quick` makes one short round. A run resumes with the tests that have not passed yet, unless you add `--restart`. The section
-`production` takes 20 minutes, and needs root for its file systems. The data goes to `TMPDIR`, which needs 20 GB on a disk.
+`production` takes 13 minutes, and needs root for its file systems and 20 GiB of memory. The data goes to `TMPDIR`, which needs 26 GB on a disk.
 
 ### Against your own brokers
 
@@ -48,7 +46,7 @@ cargo xtask bench --dohle HOST:PORT --kafka HOST:PORT
 ```
 
 Give either address or both; a comma separates several bootstrap servers. The listeners must be plaintext, without authentication.
-The run measures produce and consume rates and latencies from this machine, prints them, and writes them to `target/bench/remote`.
+The run measures produce and consume rates and latencies with [librdkafka](../../benches/load), prints them, and writes them to `target/bench/remote`.
 
 **It loads the brokers at full speed**, with 0.5 GB at a time. Each turn creates a topic `dohle-bench-<random id>` with one partition and
 the cluster's default replication factor, and deletes it afterwards. No other topic is touched.
@@ -100,11 +98,11 @@ def run_cells(facts: Facts) -> tuple[str, ...]:
 
 
 def users_page(page: Page) -> str:
-    return "\n".join([INTRODUCTION, *(table.markdown() for table in page.shown_tables), describe_runs(page), REPEATING])
+    return "\n".join([INTRODUCTION, *map(page.markdown, page.shown_tables), describe_runs(page), REPEATING])
 
 
 def goals_report(page: Page) -> str:
-    tables = [table.markdown(with_goals=True) for table in page.tables.values() if table.rows]
+    tables = [page.markdown(table, with_goals=True) for table in page.tables.values() if table.rows]
     return "\n".join(["# Goals\n", *tables, describe_runs(page)])
 
 

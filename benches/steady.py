@@ -9,8 +9,7 @@ from typing import Any
 
 from harness.java import classpath, folder_from
 from harness.polling import poll
-from jvm import warm_up
-from rounds import QUICK, Report, load, measured, pids, wait_until_quiet
+from rounds import QUICK, Report, load, measured, pids
 
 # The first second of a run is not part of its latencies.
 SECONDS = 2 if QUICK else 4
@@ -31,20 +30,12 @@ MEASURES = {
 
 
 class Librdkafka:
-    name = "librdkafka"
-    pids: tuple[int, ...] = ()
-
     def run(self, address: str, topic: str, rate: int, seconds: int) -> Report:
         return load("steady", "--bootstrap-server", address, "--topic", topic, "--rate", rate, "--seconds", seconds)
-
-    def close(self) -> None:
-        """Each run has its own process."""
 
 
 class Java:
     """The loads of Loads.java. The optimizing compiler competes with the brokers for minutes, but TLS and full speed need it."""
-
-    name = "Java"
 
     def __init__(self, optimizes: bool = False) -> None:
         sources = [pathlib.Path(__file__).with_name(name) for name in ("Loads.java", "Steady.java")]
@@ -52,10 +43,6 @@ class Java:
         options += ["-XX:-UseDynamicNumberOfCompilerThreads" if optimizes else "-XX:TieredStopAtLevel=1"]
         command = ["java", *options, "-cp", classpath(folder_from("kafka", "lib"), *sources), "Loads"]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.pids = (self.process.pid,)
-
-    def run(self, address: str, topic: str, rate: int, seconds: int) -> Report:
-        return self.load("steady", {"bootstrap.servers": address}, topic=topic, rate=rate, seconds=seconds, consumers=1)
 
     def load(self, name: str, settings: Mapping[str, object], **options: object) -> Report:
         try:
@@ -76,9 +63,6 @@ class Java:
         self.process.wait()
 
 
-Client = Librdkafka | Java
-
-
 def disk_writes(folder: pathlib.Path) -> tuple[int, int] | None:
     """Write requests and bytes so far on the folder's block device, once nothing is left to write back. None without such a device."""
     device = folder.stat().st_dev
@@ -94,7 +78,7 @@ def headline_seconds(rate: int) -> int:
     return SECONDS if QUICK else 2 + max(SECONDS, CHECKPOINT_RECORDS // rate)
 
 
-def create_journals(client: Client, peer: Any, topic: str, rate: int) -> None:
+def create_journals(client: Librdkafka, peer: Any, topic: str, rate: int) -> None:
     """Loads a topic with `commit` until each node has created its journal."""
 
     def are_created() -> bool:
@@ -104,16 +88,7 @@ def create_journals(client: Client, peer: Any, topic: str, rate: int) -> None:
     poll("each node has a journal", are_created, 90)
 
 
-def warm(client: Client, peer: Any, topic: str, rate: int, seconds_max: float) -> None:
-    """Warms Kafka's compiler. Against Dohle, only the Java client has one to warm."""
-    if peer.name == "kafka":
-        warm_up(pids(peer), lambda: client.run(peer.address, topic, rate, 2 * SECONDS), seconds_max)
-        wait_until_quiet(peer)
-    elif client.pids:
-        warm_up(client.pids, lambda: client.run(peer.address, topic, rate, 2), 15)
-
-
-def measure(client: Client, peer: Any, topic: str, rate: int, seconds: int = SECONDS) -> Report:
+def measure(client: Librdkafka, peer: Any, topic: str, rate: int, seconds: int = SECONDS) -> Report:
     before = disk_writes(peer.folder)
     attempts = []
 

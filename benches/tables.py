@@ -6,7 +6,8 @@ import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-COLUMNS = {"dohle": "Dohle", "kafka": "Kafka", "zookeeper": "ZooKeeper", "flume": "Flume", "flume file": "Flume, file channel"}
+COLUMNS = {"dohle": "Dohle", "os": "Dohle with `os`", "kafka": "Kafka"}
+COLUMNS |= {"zookeeper": "ZooKeeper", "flume": "Flume", "flume file": "Flume, file channel"}
 COLUMNS |= {"rsyslog": "rsyslog", "kcat": "kcat", "kfake": "kfake", "connect": "Iceberg sink", "floor": "Floor", "base": "Baseline"}
 # Numbers the tests and their goals. It means nothing to a reader of the page.
 GOAL_NUMBER = re.compile(r"^P\d+b? | \(P\d+\)")
@@ -135,7 +136,7 @@ def markdown_table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
 
 
 class Table:
-    """`text` describes all rows. Each of `notes` follows it only if a row's measure contains the note's key."""
+    """`text` describes all rows. Each of `notes` follows it only if its key is a row's column, or part of a row's measure."""
 
     def __init__(self, title: str, text: str, notes: Mapping[str, str] | None = None) -> None:
         self.title, self.text = title, text
@@ -171,7 +172,7 @@ class Table:
 
     def markdown(self, with_goals: bool = False) -> str:
         columns = [name for name in COLUMNS if any(name in row.values for row in self.rows)]
-        others = [name for name in columns if name != "dohle" and "dohle" in columns]
+        others = [name for name in columns if name not in ("dohle", "os") and "dohle" in columns]
         head = ["Measure", "Unit", *(COLUMNS[name] for name in columns), *(f"Dohle / {COLUMNS[name]}" for name in others)]
         remarks = ({"Rounds": Row.rounds, "JIT": Row.compiler_cell} if with_goals else {}) | {"Caveats": Row.caveats}
         remarks = {title: cell for title, cell in remarks.items() if any(map(cell, self.rows))}
@@ -186,5 +187,5 @@ class Table:
             return [*shown, row.goal_text(), row.verdict()] if with_goals else shown
 
         table = markdown_table([*head, "Goal", "Verdict"] if with_goals else head, map(cells, self.rows))
-        notes = [note for word, note in self.notes.items() if any(word in row.measure for row in self.rows)]
+        notes = [note for word, note in self.notes.items() if any(word in row.measure or word in row.values for row in self.rows)]
         return f"## {self.title}\n\n{' '.join([self.text, *notes])}\n\n{table}\n"

@@ -3,17 +3,17 @@
 import contextlib
 import os
 import subprocess
+import sys
 import tempfile
 import threading
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.polling import poll
-from plan import CLOUD_MB_PER_S, CLOUD_WRITE_MS, WRITE_BACK_S
+from plan import CLOUD_ACCESS_MS, CLOUD_MB_PER_S, CLOUD_OPERATIONS_PER_S, WRITE_BACK_S
 
 CAN_BE_MADE = os.geteuid() == 0
 # Nothing is left for ext4 to initialise during a measurement, and the image keeps its blocks.
-MKFS_OPTIONS = {"ext4": ["-O", "has_journal", "-N", "20000", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0"], "xfs": ["-K"]}
+MKFS_OPTIONS = ["-O", "has_journal", "-N", "50000", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0"]
 
 
 def run(*command: str | Path) -> str:
@@ -39,10 +39,10 @@ def written_back(folder: Path) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def mounted(image: Path, file_system: str) -> Iterator[Path]:
+def mounted(image: Path) -> Iterator[Path]:
     folder = image.with_name("mounted")
     folder.mkdir()
-    run(f"mkfs.{file_system}", "-q", *MKFS_OPTIONS[file_system], image)
+    run("mkfs.ext4", "-q", *MKFS_OPTIONS, image)
     device = run("losetup", "--find", "--show", "--direct-io=on", image)
     try:
         run("mount", "-o", "noatime", device, folder)
@@ -62,23 +62,44 @@ def local_volume(gibibytes: int) -> Iterator[Path]:
     with tempfile.TemporaryDirectory(prefix="dohle-bench-") as parent:
         image = Path(parent, "image")
         run("fallocate", "--length", f"{gibibytes}G", image)
-        with mounted(image, "ext4") as folder:
+        with mounted(image) as folder:
             yield folder
 
 
+class CloudVolume:
+    """ext4 in memory, with the limits and the latency of a network volume."""
+
+    def __init__(self, folder: Path, process: subprocess.Popen[str]) -> None:
+        self.folder, self._process = folder, process
+
+    @contextlib.contextmanager
+    def slowed(self, milliseconds: int) -> Iterator[None]:
+        """Adds that time to each read and write."""
+        print(CLOUD_ACCESS_MS + milliseconds, file=self._process.stdin, flush=True)
+        try:
+            yield
+        finally:
+            print(CLOUD_ACCESS_MS, file=self._process.stdin, flush=True)
+
+    def trim(self) -> None:
+        """Frees the memory of deleted files."""
+        run("sync", "--file-system", self.folder)
+        run("fstrim", self.folder)
+
+
 @contextlib.contextmanager
-def cloud_volume(gibibytes: int, file_system: str) -> Iterator[Path]:
-    """In memory, with the rate and the latency of a network volume. A cgroup could not delay a write, and in v1 it misses write-back."""
-    limits = [f"rate={CLOUD_MB_PER_S * 8_000_000}", f"wdelay={CLOUD_WRITE_MS}ms"]
-    server = ["nbdkit", "--exit-with-parent", "--filter=rate", "--filter=delay", "memory", f"{gibibytes}G", *limits]
+def cloud_volume(gibibytes: int) -> Iterator[CloudVolume]:
+    limits = (gibibytes << 30, CLOUD_MB_PER_S * 1_000_000, CLOUD_OPERATIONS_PER_S, CLOUD_ACCESS_MS)
     with tempfile.TemporaryDirectory(prefix="dohle-bench-") as parent, contextlib.ExitStack() as stack:
-        image, ready = Path(parent, "image"), Path(parent, "ready")
+        image = Path(parent, "image")
         image.touch()
-        process = subprocess.Popen(["nbdfuse", "--pidfile", ready, image, "[", *server, "]"])
-        stack.callback(process.wait)
+        command = [sys.executable, Path(__file__).with_name("slow_image.py"), image, *map(str, limits)]
+        # In its own session, Ctrl-C does not end it while the file system still needs it.
+        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True)
+        stack.enter_context(process)
         stack.callback(process.kill)
-        poll("the volume is ready", ready.exists, 30, process=process)
+        assert process.stdout.readline(), "the volume could not be mounted"
         # It ends by itself once the file system has written its last block.
         stack.callback(process.wait, 60)
         stack.callback(run, "umount", "--lazy", image)
-        yield stack.enter_context(mounted(image, file_system))
+        yield CloudVolume(stack.enter_context(mounted(image)), process)

@@ -1,9 +1,12 @@
 """Three brokers of Dohle or of Kafka as production has them: one in each zone, with a delay between them and their default durability."""
 
 import contextlib
+import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
+
+from confluent_kafka.admin import ConfigResource
 
 from distant_link import HOST, DistantLink
 from harness.certificates import Authority
@@ -19,7 +22,10 @@ from stage import names
 IDS = (1, 2, 3)
 KAFKA_CLUSTER_ID = "AAAAAAAAAAAAAAAAzonesA"
 # A quick run would spend most of its CPU time in the optimizing compiler.
-KAFKA_OPTIONS = "-Xms1g -Xmx1g -Dlevel=INFO" + " -XX:TieredStopAtLevel=1" * QUICK
+KAFKA_OPTIONS = "-Xms1g -Xmx1g -XX:MaxGCPauseMillis=20 -Dlevel=INFO" + " -XX:TieredStopAtLevel=1" * QUICK
+KAFKA_SETTINGS = {"min.insync.replicas": 2} | {key.replace("_", "."): value for key, value in KAFKA_DELETES_AT_ONCE.items()}
+# Empty unless the run has `--set`.
+DOHLE_SETTINGS = dict(line.split("=", 1) for line in os.environ.get("DOHLE_BENCH_SETTINGS", "").splitlines())
 
 
 def rack(node: int) -> str:
@@ -27,11 +33,14 @@ def rack(node: int) -> str:
 
 
 class Zones(Cluster):
-    """`name` is `dohle` or `kafka`. `folder` gets the settings and the output, and `volume` the data. Clients and controllers have no delay."""
+    """`name` is `dohle` or `kafka`. `folder` gets the settings and the output, and each of `volumes` the data of one node.
 
-    def __init__(self, name: str, folder: Path, volume: Path) -> None:
+    Clients and controllers have no delay."""
+
+    def __init__(self, name: str, folder: Path, volumes: Sequence[Path]) -> None:
         super().__init__()
-        self.name, self.folder, self.volume = name, folder, volume / name
+        self.name, self.folder = name, folder
+        self._data = {node: volume / name for node, volume in zip(IDS, volumes, strict=True)}
         self._authority = Authority(folder)
         self._ports = {node: {listener: free_port() for listener in ("CLIENT", "TLS", "BROKER", "CONTROLLER")} for node in IDS}
         self._links: list[DistantLink] = []
@@ -65,10 +74,11 @@ class Zones(Cluster):
         self.kill()
         while self._links:
             self._links.pop().discard()
-        shutil.rmtree(self.volume, ignore_errors=True)
+        for data in self._data.values():
+            shutil.rmtree(data, ignore_errors=True)
 
     def _member(self, node: int) -> Member:
-        folder, data, ports = self.folder / f"node{node}", self.volume / f"node{node}", self._ports[node]
+        folder, data, ports = self.folder / f"node{node}", self._data[node], self._ports[node]
         folder.mkdir()
         self._links.append(DistantLink(free_port(), ports["BROKER"], ROUND_TRIP_MS / 1000))
         advertised = {"CLIENT": ports["CLIENT"], "TLS": ports["TLS"], "BROKER": self._links[-1].port}
@@ -77,7 +87,6 @@ class Zones(Cluster):
             "node.id": node,
             "broker.rack": rack(node),
             "log.dirs": data,
-            "min.insync.replicas": 2,
             "controller.quorum.voters": ",".join(f"{voter}@{HOST}:{self._ports[voter]['CONTROLLER']}" for voter in IDS),
             "controller.listener.names": "CONTROLLER",
             "inter.broker.listener.name": "BROKER",
@@ -89,8 +98,7 @@ class Zones(Cluster):
             "replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector",
             "transaction.state.log.num.partitions": len(IDS),
         }
-        if self.name == "kafka":
-            settings |= {key.replace("_", "."): value for key, value in KAFKA_DELETES_AT_ONCE.items()}
+        settings |= KAFKA_SETTINGS if self.name == "kafka" else DOHLE_SETTINGS
         file = folder / "server.properties"
         file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
         if self.name == "dohle":
@@ -100,21 +108,25 @@ class Zones(Cluster):
         member.environment = {"TOOL_JAVA_OPTS": KAFKA_OPTIONS}
         return member
 
+    def config(self, topic: str) -> dict[str, str]:
+        resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
+        return {key: entry.value for key, entry in self.admin().describe_configs([resource])[resource].result(60).items()}
+
     @contextlib.contextmanager
-    def topic(self, partitions: int, elsewhere: Path | None = None, **config: str) -> Iterator[str]:
+    def topic(self, partitions: int, elsewhere: Sequence[Path] = (), **config: str) -> Iterator[str]:
         """A new topic with a replica in each zone. Node 1 leads partition 0.
 
-        With `elsewhere`, links put its files there. That gets a warm Kafka onto another volume without a restart."""
-        topic = next(names)
-        for member in self.all() if elsewhere else ():
+        With a volume for each node in `elsewhere`, links put its files there. That gets a warm Kafka onto them without a restart."""
+        topic, targets = next(names), []
+        for member, volume in zip(self.all(), elsewhere, strict=False):
             for partition in range(partitions):
-                target = elsewhere / f"node{member.id}/{topic}-{partition}"
-                target.mkdir(parents=True)
+                targets.append(target := volume / f"{topic}-{partition}")
+                target.mkdir()
                 (member.data / target.name).symlink_to(target)
         self.create(topic, assignment=[[IDS[(first + n) % len(IDS)] for n in range(len(IDS))] for first in range(partitions)], **config)
         try:
             yield topic
-            assert not elsewhere or len({path.parent for path in elsewhere.rglob("*.log")}) == len(IDS) * partitions
+            assert all(any(target.glob("*.log")) for target in targets), "a partition has not followed its link"
         finally:
             # Dohle's clusters end with their test.
             if self.name == "kafka" and self.runs:

@@ -17,8 +17,9 @@ WRITTEN = ["README.md", *(f"docs/reference/benchmarks.{suffix}" for suffix in ("
 README = "before\n<!-- Written by `cargo xtask bench`. Do not edit. -->\nold\n<!-- End of the figures. -->\nafter\n"
 PLAN: dict[str, Any] = {}
 exec((ROOT / "benches/plan.py").read_text(), PLAN)  # noqa: S102
-HEADLINES = [*PLAN["HEADLINES"], PLAN["PRICE_OF_SYNCING"]]
-FIRST, PRICE = HEADLINES[0].label, HEADLINES[-1].label
+PRICES = PLAN["PRICES_OF_SYNCING"]
+HEADLINES = [*PLAN["HEADLINES"], *PRICES]
+FIRST = HEADLINES[0].label
 Run = dict[str, Any]
 
 
@@ -31,15 +32,15 @@ def row(table: str, measure: str, key: str | None = None, **values: list[float])
 @pytest.fixture
 def run() -> Run:
     """Made up."""
-    tables = {test: section.tables[0] for section in PLAN["SECTIONS"].values() for test in section.tests}
-    rows = [row(tables[each.test], f"row of {each.label}", each.key, dohle=[3, 1, 2], kafka=[8, 9, 7]) for each in HEADLINES]
+    rows = [row("production", f"row of {each.label}", each.key, dohle=[3, 1, 2], kafka=[8, 9, 7]) for each in HEADLINES]
+    rows.append(row("many", "row of memory", dohle=[3, 1, 2], kafka=[8, 9, 7]))
     return {
         "commit": "0123456789abcdef", "is_dirty": False, "binary": "dohle 9.9.9 (0123456)", "date": "2000-01-02", "processor": "Abacus",
         "cores": 2, "is_virtual": True, "memory_gib": 4, "kernel": "Linux 1.0", "file_system": "ext4", "is_quick": False,
         "is_for_page": True, "is_finished": True, "repeated": [],
         "failed": PLAN["SECTIONS"]["keeper"].tests, "left_out": PLAN["SECTIONS"]["mirrors"].tests,
         "minutes": 20, "disturbances": {"measured": 5, "voided": 1, "kept": 0, "share_max": 0.1}, "versions": {"Kafka": "4.0.0"},
-        "method": PLAN["METHOD"], "rows": [*rows, row("floor", "a design", dohle=[1], floor=[1])],
+        "method": PLAN["METHOD"], "setup": "Clay tablets.", "rows": [*rows, row("floor", "a design", dohle=[1], floor=[1])],
     }  # fmt: skip
 
 
@@ -66,9 +67,8 @@ def test_a_run_becomes_the_page_and_the_readme(clone: pathlib.Path, run: Run) ->
     kept = json.loads(raw)
     assert sorted(kept.pop("rows"), key=str) == sorted(run.pop("rows"), key=str) and kept == run
     assert readme.startswith("before\n") and readme.endswith("after\n") and "\nold\n" not in readme
-    labels = re.findall(r"\| (.*) \| 2 s \| 8 s \| 0.25 \|", readme)
-    assert (len(labels), labels[0], labels[-1]) == (6, FIRST, PRICE)
-    assert "2 ms between brokers" in readme and "2 cores" in readme and "†" not in readme
+    assert re.findall(r"\| (.*) \| 2 s \| 8 s \| Dohle, 4.0 times \|", readme) == [each.label for each in PLAN["HEADLINES"]]
+    assert "2 ms apart" in readme and "2 cores" in readme and "†" not in readme
     for fact in ("(0123456)", "Abacus", "Linux 1.0", "ext4", "Kafka 4.0.0", "2000-01-02", "| 2 [1 to 3] | 8 [7 to 9] | 0.25 |"):
         assert fact in page
     assert "failed: `keeper`." in page and "lack of time: `mirrors`." in page and "test_" not in page
@@ -80,6 +80,20 @@ def published(clone: pathlib.Path, run: Run) -> list[str]:
     finished = publish(clone, json.dumps(run))
     assert finished.returncode == 0, finished.stderr
     return [(clone / name).read_text().replace("\n", " ") for name in WRITTEN]
+
+
+@pytest.mark.parametrize("first_win", range(len(PRICES)))
+def test_the_readme_ends_with_one_load_at_which_kafka_wins(clone: pathlib.Path, run: Run, first_win: int) -> None:
+    for each in run["rows"]:
+        each["more_is_better"] = each["key"] in [price.key for price in PRICES[first_win:]]
+    readme = published(clone, run)[0]
+    assert f"| {PRICES[first_win].label} | 2 s | 8 s | Kafka, 4.0 times |  <!-- End" in readme
+    assert readme.count(" times |") == 5
+
+
+def test_the_readme_names_no_winner_of_a_tie(clone: pathlib.Path, run: Run) -> None:
+    run["rows"][0]["values"]["dohle"] = [8.2] * 3
+    assert f"| {FIRST} | 8.2 s | 8 s | neither |" in published(clone, run)[0]
 
 
 @pytest.mark.parametrize(
@@ -146,7 +160,7 @@ def renewal(run: Run) -> Run:
     return run | {
         "section": "partitions", "commit": "fedcba9876543210", "binary": "dohle 9.9.9 (fedcba9)", "date": "2000-03-04",
         "processor": "Slide rule", "passed": PLAN["SECTIONS"]["partitions"].tests, "failed": [], "left_out": [],
-        "rows": [row("many", "memory", "idle memory", dohle=[10] * 3, kafka=[20] * 3)],
+        "rows": [row("many", "memory", dohle=[10] * 3, kafka=[20] * 3)],
     }  # fmt: skip
 
 
@@ -154,17 +168,24 @@ def test_each_section_names_its_run_after_a_renewal(clone: pathlib.Path, run: Ru
     published(clone, run)
     published(clone, renewal(run) | {"is_packaged": False})
     _, raw, page = written = [(clone / name).read_text() for name in WRITTEN]
-    assert "| 10 [10 to 10] | 20 [20 to 20] | 0.50 |" in page and "row of Memory" not in page
-    assert "| `production`, `java-defaults` | 2000-01-02 | `dohle 9.9.9 (0123456)`, packaged | Abacus" in page
+    assert "| 10 [10 to 10] | 20 [20 to 20] | 0.50 |" in page and "Row of memory" not in page
+    assert "| `production` | 2000-01-02 | `dohle 9.9.9 (0123456)`, packaged | Abacus" in page
     assert "| `partitions` | 2000-03-04 | `dohle 9.9.9 (fedcba9)`, plain release build | Slide rule" in page
     assert publish(clone, raw).returncode == 0
     assert [(clone / name).read_text() for name in WRITTEN] == written
 
 
+def test_each_section_describes_the_setup_of_its_own_run(clone: pathlib.Path, run: Run) -> None:
+    published(clone, run)
+    later = renewal(run) | {"section": "loads", "passed": PLAN["SECTIONS"]["loads"].tests, "setup": "Papyrus."}
+    page = published(clone, later | {"rows": [row("loads", "a load", dohle=[1])]})[2]
+    assert re.search("## Three nodes.*Clay tablets.*## More loads.*Papyrus", page) and page.count("Papyrus") == 1
+
+
 def test_a_failed_test_of_a_new_section_costs_only_its_rows(clone: pathlib.Path, run: Run) -> None:
     production = [each for each in run["rows"] if each["table"] == "production"]
     run["rows"] = run["rows"][len(production) :]
-    assert "between brokers" not in published(clone, run)[0]
+    assert FIRST not in published(clone, run)[0]
     passed = [test for test in PLAN["PRODUCTION"] if test != HEADLINES[0].test]
     later = run | {"section": "production", "passed": passed, "failed": [HEADLINES[0].test], "rows": production[1:]}
     readme, _, page = published(clone, later)
@@ -179,7 +200,7 @@ def test_a_failed_test_of_a_new_section_costs_only_its_rows(clone: pathlib.Path,
         (lambda run: run.update(is_dirty=True), "uncommitted changes"),
         (lambda run: run.update(is_quick=True), "--quick"),
         (lambda run: run["passed"].pop(), "did not pass"),
-        (lambda run: run["rows"][0]["values"].pop("kafka"), "it lacks `Memory"),
+        (lambda run: run.update(section="production", passed=PLAN["PRODUCTION"], rows=[]), f"it lacks `{FIRST}`"),
         (lambda run: run["rows"].append(row("keeper", "stray", dohle=[1])), "rows in the table `keeper`"),
     ],
 )

@@ -15,7 +15,7 @@ from harness.node import ROOT
 PLAN = """
 MAIN, OPTIONAL = ["test_a.py::test_main"], {"test_a.py::test_keeper": 60}
 TESTS, HEADLINES = [*MAIN, *OPTIONAL], [Headline("main", "Main", MAIN[0])]
-SECTIONS = {"steady": Section(("steady",), tuple(MAIN), needs_programs=False), "keeper": Section(("keeper",), tuple(OPTIONAL))}
+SECTIONS = {"production": Section(("production",), tuple(MAIN), programs=()), "keeper": Section(("keeper",), tuple(OPTIONAL))}
 """
 TESTS = """
 import os, pytest, rounds
@@ -26,7 +26,7 @@ def measure(table, name):
     rounds.Disturbances.measured += 1
 
 def test_main(page):
-    measure(page.steady, "main")
+    measure(page.production, "main")
 
 def test_keeper(page):
     measure(page.keeper, "keeper")
@@ -138,7 +138,12 @@ def test_results_under_other_conditions_are_not_reused(clone: Clone) -> None:
     for name in ("target/dohle", "target/dohle-load", "benches/test_a.py"):
         clone.append(name, "\n")
         assert is_measured(), name
-    assert is_measured(JDK="21")
+    assert is_measured(JDK="21") and is_measured("--set=a=b")
+
+
+def test_a_run_for_tuning_is_not_published(clone: Clone) -> None:
+    clone.bench("--set=a=b")
+    assert "an option for tuning" in clone.publish(status=1)
 
 
 def test_a_section_is_renewed_at_a_later_commit(clone: Clone) -> None:
@@ -152,14 +157,15 @@ def test_a_section_is_renewed_at_a_later_commit(clone: Clone) -> None:
     page = clone.publish()
     assert clone.values() == [3] and clone.values("docs/reference") == [1, 3] and "measurement failed" not in page
     runs = {line.split()[1]: line for line in page.splitlines() if line.startswith("| `")}
-    assert old in runs["`steady`"] and new in runs["`keeper`"]
+    assert old in runs["`production`"] and new in runs["`keeper`"]
     assert "README.md" not in clone.git("status", "--porcelain")
 
 
 def test_a_run_that_cannot_be_published_is_refused_at_once(clone: Clone) -> None:
     known, unknown = (clone.run(sys.executable, "benches/publish.py", "--check-section", name) for name in ("keeper", "kepper"))
-    assert (known.returncode, unknown.returncode, unknown.stderr) == (0, 1, "unknown section `kepper`; there are steady, keeper\n")
-    assert (known.stdout, clone.run(sys.executable, "benches/publish.py", "--check-section", "steady").stdout) == ("programs\n", "\n")
+    assert (known.returncode, unknown.returncode, unknown.stderr) == (0, 1, "unknown section `kepper`; there are production, keeper\n")
+    alone = clone.run(sys.executable, "benches/publish.py", "--check-section", "production")
+    assert (known.stdout, alone.stdout) == ("dohle-load\n", "\n")
     assert "no page to renew" in clone.bench("--section=keeper", status=pytest.ExitCode.USAGE_ERROR)
     clone.append("benches/test_a.py", "\n")
     assert "uncommitted changes" in clone.bench(status=pytest.ExitCode.USAGE_ERROR)

@@ -18,8 +18,8 @@ const TIME_MAX: Duration = Duration::from_secs(6 * 60 * 60);
 const FOLDER: &str = "target/bench";
 /// Apart from the other runs, so that none of them overwrites its raw values.
 const PAGE_FOLDER: &str = "target/bench/page";
-/// Debian's packages for the file systems and the cloud-like volume of `benches/volumes.py`.
-const FOR_VOLUMES: &[&str] = &["e2fsprogs", "libnbd-bin", "nbdkit", "xfsprogs"];
+/// Debian's packages for the file systems of `benches/volumes.py`.
+const FOR_VOLUMES: &[&str] = &["e2fsprogs"];
 /// Each takes a value, and is passed on to `benches/remote.py`.
 const REMOTE_FLAGS: &[&str] = &["--dohle", "--kafka", "--dohle-metrics", "--kafka-metrics"];
 
@@ -55,7 +55,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         Bench::Remote(options) => {
             // Before the build, which takes minutes.
             python("benches/remote.py", &[&options[..], &["--check"]].concat())?;
-            run_command(cargo(&["build", "--release", "--locked", "--package", "dohle-load"]))?;
+            build_program("dohle-load")?;
             python("benches/remote.py", &options)
         }
     }
@@ -144,26 +144,31 @@ fn write_page(build: Build, options: &[&str]) -> Result<()> {
 }
 
 fn measure(folder: &str, options: &[&str], build: Build) -> Result<()> {
-    let needs_programs = match options {
+    let section_programs = match options {
         // Also rejects an unknown name before the build, which takes minutes.
-        ["--section", name, ..] => output(python_command("benches/publish.py", &["--check-section", name]))?.trim() == "programs",
-        _ => true,
+        ["--section", name, ..] => Some(output(python_command("benches/publish.py", &["--check-section", name]))?),
+        _ => None,
     };
     setup::install_missing(FOR_VOLUMES)?;
     let binary = match build {
         Build::Plain => cargo_binary()?,
         Build::Packaged => shipped_binary()?,
     };
-    if needs_programs {
-        build_programs()?;
+    match section_programs {
+        Some(packages) => packages.split_whitespace().try_for_each(build_program)?,
+        None => build_all_programs()?,
     }
     let pytest = Pytest::new(&binary, TIME_MAX).arguments(&["benches", "-s", "--page", folder]);
     pytest.arguments(options).run()
 }
 
-fn build_programs() -> Result<()> {
-    let peers = ["--package", "dohle-floor", "--package", "dohle-load"];
-    run_command(cargo(&[&["build", "--release", "--locked"], &peers[..]].concat()))?;
+fn build_program(package: &str) -> Result<()> {
+    run_command(cargo(&["build", "--release", "--locked", "--package", package]))
+}
+
+fn build_all_programs() -> Result<()> {
+    build_program("dohle-floor")?;
+    build_program("dohle-load")?;
     let planner = ["--package", "dohle-balancer", "--example", "plan_time"];
     run_command(cargo(&[&["build", "--release", "--locked"], &planner[..]].concat()))
 }
