@@ -18,7 +18,7 @@ use crate::typed::{Shape, Typed};
 use crate::{Comparison, DataError, JsonStyle, Referenced, SchemaError, Strictness, json};
 pub(crate) use logical::show_decimal;
 use std::collections::BTreeSet;
-use types::{TypeId, Types};
+use types::{Kind, TypeId, Types, has_choice};
 
 #[derive(Debug)]
 pub(crate) struct AvroSchema {
@@ -101,6 +101,14 @@ impl AvroSchema {
 
     pub(crate) fn flaws(&self) -> BTreeSet<String> {
         flaws::list(&self.types, self.first_own)
+    }
+
+    pub(crate) fn branch_names(&self) -> BTreeSet<&str> {
+        let unions = self.types.iter().filter_map(|one| match &one.kind {
+            Kind::Union(branches) if has_choice(&self.types, branches) => Some(branches),
+            _ => None,
+        });
+        unions.flatten().map(|&branch| self.types[branch].name()).collect()
     }
 
     pub(crate) fn template(&self) -> Option<String> {

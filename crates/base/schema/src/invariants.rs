@@ -29,7 +29,7 @@ pub fn check(input: &[u8]) {
 
 fn check_data(schema: &Schema, data: &[u8]) {
     _ = schema.validate_with(data, Formats::Check);
-    for style in [JsonStyle::Avro, JsonStyle::Plain] {
+    for style in [JsonStyle::Avro, JsonStyle::Plain, JsonStyle::Exact] {
         _ = schema.encode(&String::from_utf8_lossy(data), style, None);
         if let Ok(text) = schema.decode(data, style) {
             assert_is_json(&text);

@@ -71,6 +71,8 @@ pub enum JsonStyle {
     Avro,
     /// Unions are not wrapped, decimals, dates and times are readable, and other bytes are in base64.
     Plain,
+    /// As `Plain`, but a union's value is wrapped if it looks like that of another branch. So it is encoded to the same branch again.
+    Exact,
 }
 
 /// Whether JSON Schema's keyword `format` restricts a string.
@@ -351,6 +353,14 @@ impl Schema {
         match &self.0 {
             Format::Protobuf(schema) => schema.renamed_fields(),
             Format::Avro(_) | Format::Json(_) => BTreeSet::new(),
+        }
+    }
+
+    /// The names that [`JsonStyle::Exact`] may wrap a value in.
+    pub fn branch_names(&self) -> BTreeSet<&str> {
+        match &self.0 {
+            Format::Avro(schema) => schema.branch_names(),
+            Format::Protobuf(_) | Format::Json(_) => BTreeSet::new(),
         }
     }
 }

@@ -3,7 +3,7 @@
 mod typed;
 
 use super::parse::java_double;
-use super::types::{Kind, Record, Type, TypeId, Types};
+use super::types::{Kind, Record, Type, TypeId, Types, has_choice};
 use super::{AvroSchema, container};
 use crate::budget::Budget;
 use crate::json::write_string;
@@ -79,11 +79,32 @@ impl<'a, const JSON: bool> Decoder<'a, JSON> {
         if !JSON || self.style == JsonStyle::Plain || matches!(branch.kind, Kind::Null) {
             return self.value(id, depth + 1);
         }
-        self.put("{");
-        self.put_key(branch.name());
+        let start = self.out.len();
         self.value(id, depth + 1)?;
-        self.put("}");
+        if self.style == JsonStyle::Avro || self.is_ambiguous(branches, id, self.out.as_bytes()[start])? {
+            let mut wrapper = String::from("{");
+            write_string(&mut wrapper, branch.name());
+            wrapper.push(':');
+            self.out.insert_str(start, &wrapper);
+            self.put("}");
+        }
         Ok(())
+    }
+
+    /// Whether JSON that begins with this byte could stand for another branch than its own.
+    fn is_ambiguous(&mut self, branches: &[TypeId], own: TypeId, first: u8) -> Result<bool> {
+        self.budget.spend(branches.len() / 8)?;
+        let types = self.types;
+        let mut others = branches.iter().filter(|&&branch| branch != own).map(|&branch| &types[branch]);
+        Ok(match first {
+            // An object also looks like a wrapper.
+            b'{' => has_choice(types, branches),
+            b'"' => others.any(|it| it.logical.is_some() || matches!(it.kind, Kind::String | Kind::Bytes | Kind::Fixed(_) | Kind::Enum(_))),
+            b'-' | b'0'..=b'9' => {
+                others.any(|it| it.logical.is_some() || matches!(it.kind, Kind::Int | Kind::Long | Kind::Float | Kind::Double))
+            }
+            _ => false,
+        })
     }
 
     /// An array or a map: blocks of items, up to an empty one.
@@ -225,7 +246,7 @@ impl<'a, const JSON: bool> Decoder<'a, JSON> {
 
     fn put_integer(&mut self, this: &Type, number: i64) {
         if JSON {
-            let logical = this.logical.filter(|_| self.style == JsonStyle::Plain);
+            let logical = this.logical.filter(|_| self.style != JsonStyle::Avro);
             match logical.and_then(|logical| logical.show_number(number)) {
                 Some(text) => self.put_string(&text),
                 None => _ = write!(self.out, "{number}"),

@@ -3,7 +3,7 @@
 use super::AvroSchema;
 use super::container::{put_bytes, put_long};
 use super::parse::parse_double;
-use super::types::{Kind, Record, Type, TypeId, Types};
+use super::types::{Kind, Record, Type, TypeId, Types, has_choice};
 use crate::budget::Budget;
 use crate::decimal::Decimal;
 use crate::error::excerpt;
@@ -29,10 +29,11 @@ pub(super) fn write(schema: &AvroSchema, text: &str, style: JsonStyle) -> std::r
         types: &schema.types,
         budget: Budget::new(JSON_DATA_STEPS_BASE + DATA_STEPS_PER_BYTE * text.len(), JSON_DEPTH_MAX),
         out: Vec::new(),
+        style,
     };
     let notation = match style {
         JsonStyle::Avro => Notation::Avro,
-        JsonStyle::Plain => Notation::Plain,
+        JsonStyle::Plain | JsonStyle::Exact => Notation::Plain,
     };
     encoder.value(schema.root, &value, notation, 0)?;
     Ok(encoder.out)
@@ -42,6 +43,7 @@ struct Encoder<'a> {
     types: &'a Types,
     budget: Budget,
     out: Vec<u8>,
+    style: JsonStyle,
 }
 
 impl Encoder<'_> {
@@ -132,9 +134,19 @@ impl Encoder<'_> {
             Kind::Float if notation == Notation::Plain => 2,
             _ => 0,
         });
+        let mut attempts = Vec::from_iter(order.into_iter().map(|(index, branch)| (index, branch, value)));
+        // The plain style takes a wrapper only if no branch takes the object itself.
+        if let Some([(name, inner)]) = value.as_object()
+            && notation == Notation::Plain
+            && has_choice(self.types, branches)
+            && let Some(index) = branches.iter().position(|&branch| self.types[branch].name() == name.as_str())
+        {
+            let place = if self.style == JsonStyle::Exact { 0 } else { attempts.len() };
+            attempts.insert(place, (index, branches[index], inner));
+        }
         let start = self.out.len();
         let mut nearest: Option<Mismatch> = None;
-        for (index, branch) in order {
+        for (index, branch, value) in attempts {
             if value.is_null() != matches!(self.types[branch].kind, Kind::Null) {
                 continue;
             }

@@ -329,3 +329,38 @@ fn the_resolved_text_defines_each_referenced_type_at_its_first_use() {
     let schema = try_parse(&pair(r#""Id""#), &[("Id", id)]).unwrap();
     assert_eq!(schema.resolved_text().unwrap(), parse(&pair(id)).text());
 }
+
+#[test]
+fn the_exact_style_names_a_branch_that_looks_like_another() {
+    let record = |name: &str| format!(r#"{{"type":"record","name":"{name}","fields":[{{"name":"id","type":"int"}}]}}"#);
+    let records = format!("[{},{}]", record("Order"), record("shop.Refund"));
+    let (optional, map) = (
+        format!(r#"["null",{}]"#, record("Order")),
+        r#"["string",{"type":"map","values":"string"}]"#,
+    );
+    let cases: [(&str, &[u8], &str); 10] = [
+        (&records, &[0, 2], r#"{"Order":{"id":1}}"#),
+        (&records, &[2, 2], r#"{"shop.Refund":{"id":1}}"#),
+        (&optional, &[2, 2], r#"{"id":1}"#),
+        (r#"["null","int","long"]"#, &[4, 2], r#"{"long":1}"#),
+        (r#"["null","int","long"]"#, &[0], "null"),
+        (r#"["string","int"]"#, &[2, 2], "1"),
+        (r#"["string","bytes"]"#, &[2, 2, 0xff], r#"{"bytes":"/w=="}"#),
+        (
+            r#"["string",{"type":"int","logicalType":"date"}]"#,
+            &[2, 0],
+            r#"{"int":"1970-01-01"}"#,
+        ),
+        (r#"["string","float"]"#, &[2, 0, 0, 0x80, 0x7f], r#"{"float":"Infinity"}"#),
+        (map, b"\x02\x02\x0cstring\x02x\0", r#"{"map":{"string":"x"}}"#),
+    ];
+    for (schema, bytes, json) in cases {
+        let schema = parse(schema);
+        assert_eq!(schema.decode(bytes, JsonStyle::Exact).unwrap(), json);
+        for style in [JsonStyle::Exact, JsonStyle::Plain] {
+            assert_eq!(schema.encode(json, style, None).unwrap(), bytes, "{json}");
+        }
+    }
+    let branch = |style| parse(map).encode(r#"{"string":"x"}"#, style, None).unwrap()[0];
+    assert_eq!([JsonStyle::Exact, JsonStyle::Plain].map(branch), [0, 2]);
+}

@@ -78,6 +78,12 @@ pub(super) struct Enum {
     pub default: Option<String>,
 }
 
+/// Whether a union has several branches besides null.
+pub(super) fn has_choice(types: &Types, branches: &[TypeId]) -> bool {
+    let mut others = branches.iter().filter(|&&branch| !matches!(types[branch].kind, Kind::Null));
+    others.nth(1).is_some()
+}
+
 impl Type {
     pub(super) fn new(kind: Kind) -> Self {
         Self {
