@@ -177,7 +177,7 @@ impl Decoder {
     /// Without a registry, data with a schema id stays [`Decoded::Raw`].
     pub fn new(registry: Option<RegistryClient>, budget: Option<Box<dyn Budget>>) -> Decoder {
         Decoder {
-            registry: registry.map(|client| registry::Decoder::new(client, JsonStyle::Plain)),
+            registry: registry.map(|client| registry::Decoder::new(client, JsonStyle::Exact)),
             budget,
             lookups: HashMap::new(),
             outage: None,
@@ -226,7 +226,7 @@ impl Decoder {
     }
 
     fn by_schema(&self, loaded: &Loaded, id: SchemaId, payload: &[u8]) -> Decoded {
-        match self.within_budget(payload.len(), || loaded.schema.decode(payload, JsonStyle::Plain)) {
+        match self.within_budget(payload.len(), || loaded.schema.decode(payload, JsonStyle::Exact)) {
             Ok(Ok(text)) => Decoded::Json {
                 source: Source::Schema(loaded.schema.kind(), id, loaded.fingerprint),
                 text,

@@ -1,7 +1,8 @@
 //! Conditions on the fields of JSON values, such as `customer.id = 42 && total > 9.5`.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use dohle_schema::Schema;
 use dohle_schema::json::{Document, Item, Kind, compare_numbers};
@@ -41,19 +42,65 @@ struct Condition {
     operand: String,
     /// The operand as JSON spells it, if it is a number and not in quotes.
     number: Option<String>,
+    /// The operand is `null` without quotes.
+    is_null: bool,
+    /// Whether any value so far has had the field.
+    is_seen: AtomicBool,
 }
 
-/// The names that a Protobuf schema declares for its fields, by their names in JSON. A filter takes either.
+/// The names of a schema that a filter may use instead of those in the JSON, or leave out.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct DeclaredNames(BTreeMap<String, Vec<String>>);
+pub struct DeclaredNames {
+    /// The declared names of Protobuf fields, by their names in JSON.
+    fields: BTreeMap<String, Vec<String>>,
+    /// The types that the value of an Avro union may be wrapped in.
+    branches: BTreeSet<String>,
+}
 
 impl DeclaredNames {
     pub(crate) fn of(schema: &Schema) -> DeclaredNames {
         let mut names = DeclaredNames::default();
         for (in_json, declared) in schema.renamed_fields() {
-            names.0.entry(in_json.to_owned()).or_default().push(declared.to_owned());
+            names.fields.entry(in_json.to_owned()).or_default().push(declared.to_owned());
         }
+        names.branches.extend(schema.branch_names().into_iter().map(str::to_owned));
         names
+    }
+
+    /// Whether `test` holds for any value at the path. Without an index, the path leads into every element of an array.
+    fn any_at(&self, value: Item<'_>, path: &str, test: &dyn Fn(Item<'_>) -> bool) -> bool {
+        match value.kind {
+            Kind::Array => {
+                let (first, rest) = path.split_once('.').unwrap_or((path, ""));
+                match first.parse::<usize>() {
+                    Ok(index) => value.items().nth(index).is_some_and(|item| self.any_at(item, rest, test)),
+                    Err(_) => value.items().any(|item| self.any_at(item, path, test)),
+                }
+            }
+            _ if path.is_empty() => self
+                .unwrapped(value)
+                .map_or_else(|| test(value), |inner| self.any_at(inner, "", test)),
+            Kind::Object => {
+                let in_member = value.members().any(|(key, field)| {
+                    let key = key.text();
+                    let mut spellings = self.fields.get(&*key).into_iter().flatten().map(String::as_str).chain([&*key]);
+                    spellings.any(|name| match path.strip_prefix(name) {
+                        Some("") => self.any_at(field, "", test),
+                        Some(rest) => rest.strip_prefix('.').is_some_and(|rest| self.any_at(field, rest, test)),
+                        None => false,
+                    })
+                });
+                in_member || self.unwrapped(value).is_some_and(|inner| self.any_at(inner, path, test))
+            }
+            _ => false,
+        }
+    }
+
+    /// The value inside the wrapper that names a union's branch.
+    fn unwrapped<'a>(&self, value: Item<'a>) -> Option<Item<'a>> {
+        let mut members = value.members();
+        let (name, inner) = members.next()?;
+        (self.branches.contains(&*name.text()) && members.next().is_none()).then_some(inner)
     }
 }
 
@@ -91,8 +138,18 @@ impl FieldFilter {
         let Some(document) = str::from_utf8(bytes).ok().and_then(|text| Document::parse(text, usize::MAX).ok()) else {
             return false;
         };
-        let holds = |condition: &Condition| condition.holds(document.root(), &condition.path, names);
+        let root = document.root();
+        for condition in self.0.iter().flatten().filter(|condition| !condition.is_seen.load(Relaxed)) {
+            condition.is_seen.store(condition.any_value(root, names, &|_| true), Relaxed);
+        }
+        let holds = |condition: &Condition| condition.any_value(root, names, &|value| condition.compare(value));
         self.0.iter().any(|conditions| conditions.iter().all(holds))
+    }
+
+    /// The fields that no value so far has had.
+    pub(crate) fn unseen_paths(&self) -> BTreeSet<&str> {
+        let unseen = self.0.iter().flatten().filter(|condition| !condition.is_seen.load(Relaxed));
+        unseen.map(|condition| condition.path.as_str()).collect()
     }
 }
 
@@ -110,7 +167,9 @@ impl Condition {
             (strings.next()?.ok()?, rest[strings.byte_offset()..].trim_start())
         } else {
             let (operand, rest) = rest.split_at(JOINS.iter().filter_map(|join| rest.find(join)).min().unwrap_or(rest.len()));
-            let is_plain = !operand.trim().is_empty() && !operand.contains(['=', '<', '>', '\'', '|']);
+            // As in `a = b and c ~ d`. A path such as `~/logs` is a value.
+            let has_contains = operand.contains('~') && operand.trim().contains(' ');
+            let is_plain = !operand.trim().is_empty() && !operand.contains(['=', '<', '>', '\'', '|']) && !has_contains;
             (is_plain.then(|| operand.trim().to_owned())?, rest)
         };
         let is_ended = rest.is_empty() || JOINS.iter().any(|join| rest.starts_with(join));
@@ -119,40 +178,30 @@ impl Condition {
             path,
             operator,
             number: number(&operand).filter(|_| !is_quoted),
+            is_null: !is_quoted && operand == "null",
+            is_seen: AtomicBool::new(false),
             operand,
         };
-        (is_named && is_ended).then_some((condition, rest))
+        let orders_null = condition.is_null && !matches!(operator, Operator::Equal | Operator::NotEqual | Operator::Contains);
+        (is_named && is_ended && !orders_null).then_some((condition, rest))
     }
 
-    /// In an array, it is enough that one element matches. A missing field matches no condition.
-    fn holds(&self, value: Item<'_>, path: &str, names: &DeclaredNames) -> bool {
-        match value.kind {
-            Kind::Array => {
-                let (first, rest) = path.split_once('.').unwrap_or((path, ""));
-                match first.parse::<usize>() {
-                    Ok(index) => value.items().nth(index).is_some_and(|item| self.holds(item, rest, names)),
-                    Err(_) => value.items().any(|item| self.holds(item, path, names)),
-                }
-            }
-            _ if path.is_empty() => self.compare(&value.text()),
-            Kind::Object => value.members().any(|(key, field)| {
-                let key = key.text();
-                let mut spellings = names.0.get(&*key).into_iter().flatten().map(String::as_str).chain([&*key]);
-                spellings.any(|name| match path.strip_prefix(name) {
-                    Some("") => self.holds(field, "", names),
-                    Some(rest) => rest.strip_prefix('.').is_some_and(|rest| self.holds(field, rest, names)),
-                    None => false,
-                })
-            }),
-            _ => false,
-        }
+    /// A missing field matches no condition. A path may begin as in JSONPath or jq.
+    fn any_value(&self, root: Item<'_>, names: &DeclaredNames, test: &dyn Fn(Item<'_>) -> bool) -> bool {
+        let unrooted = self.path.strip_prefix("$.").or_else(|| self.path.strip_prefix('.'));
+        names.any_at(root, &self.path, test) || unrooted.is_some_and(|path| names.any_at(root, path, test))
     }
 
-    fn compare(&self, text: &str) -> bool {
-        // Protobuf's JSON writes 64-bit numbers as strings.
-        let order = match &self.number {
-            Some(operand) => number(text).and_then(|text| compare_numbers(&text, operand)),
-            None => Some(text.cmp(&self.operand)),
+    fn compare(&self, value: Item<'_>) -> bool {
+        let text = value.text();
+        let order = match (value.kind, &self.number) {
+            (Kind::Null, _) => self.is_null.then_some(Ordering::Equal),
+            _ if self.is_null => None,
+            // Protobuf's JSON writes 64-bit numbers as strings.
+            (_, Some(operand)) => number(&text).and_then(|text| compare_numbers(&text, operand)),
+            (Kind::String, None) => Some(Ord::cmp(&*text, self.operand.as_str())),
+            // Only strings have an alphabetical order.
+            (_, None) => (text == self.operand && matches!(self.operator, Operator::Equal | Operator::NotEqual)).then_some(Ordering::Equal),
         };
         match self.operator {
             Operator::Equal => order.is_some_and(Ordering::is_eq),
@@ -161,7 +210,7 @@ impl Condition {
             Operator::AtMost => order.is_some_and(Ordering::is_le),
             Operator::Greater => order.is_some_and(Ordering::is_gt),
             Operator::AtLeast => order.is_some_and(Ordering::is_ge),
-            Operator::Contains => text.contains(&self.operand),
+            Operator::Contains => value.kind != Kind::Null && text.contains(&self.operand),
         }
     }
 }
@@ -173,6 +222,9 @@ fn number(text: &str) -> Option<String> {
     let has_digit = digits.strip_prefix('.').unwrap_or(digits).starts_with(|c: char| c.is_ascii_digit());
     (has_digit && compare_numbers(&spelt, "0").is_some()).then_some(spelt)
 }
+
+#[cfg(test)]
+mod model;
 
 #[cfg(test)]
 mod tests {
@@ -200,6 +252,8 @@ mod tests {
             "paid = true || id = 1 && id = 2",
             r#"id = 1 && paid = true||note = "a || b" || total > 1"#,
             "lines.0.count < 10",
+            "$.customer.name = Zoe && .paid = true",
+            "note != shipped && paid != null",
         ] {
             assert!(matches(filter), "{filter}");
         }
@@ -208,6 +262,10 @@ mod tests {
             r#"customer.zip = "7""#,
             "customer.name > 3",
             "missing != 1",
+            "note >= 2027-01-01",
+            "note ~ ul",
+            r#"note = "null""#,
+            "customer > a",
             "id = 1 || paid = true && id = 2",
             "lines.0.sku = y",
             "paid = true && total < 1",
@@ -245,6 +303,23 @@ mod tests {
     }
 
     #[test]
+    fn the_branch_of_a_union_may_be_named_or_left_out() {
+        let names = DeclaredNames {
+            branches: ["shop.Refund", "long"].map(str::to_owned).into(),
+            ..DeclaredNames::default()
+        };
+        for (filter, expected) in [
+            ("id = 7", true),
+            ("shop.Refund.id.long > 6", true),
+            ("shop.Order.id = 7", false),
+            ("id != 7", false),
+        ] {
+            let json = br#"{"shop.Refund":{"id":{"long":7}}}"#;
+            assert_eq!(FieldFilter::parse(filter).unwrap().matches(json, &names), expected, "{filter}");
+        }
+    }
+
+    #[test]
     fn a_mistake_is_named() {
         for filter in [
             "id",
@@ -259,6 +334,8 @@ mod tests {
             r#"a = "1" b"#,
             "a = 1 and b = 2",
             "a = 'x'",
+            "a = b and c ~ d",
+            "a > null",
         ] {
             assert!(FieldFilter::parse(filter).unwrap_err().contains("FIELD = VALUE"), "{filter}");
         }

@@ -212,6 +212,11 @@ impl Importer {
     }
 }
 
+/// A key in JSON, as the older versions of the topic's key schema encode it.
+pub async fn older_keys(topic: Arc<str>, registry: Option<RegistryClient>, json: &str) -> Result<Vec<Bytes>, String> {
+    Encoder::new(topic, Part::Key, registry).in_other_versions(json).await
+}
+
 /// Whether a line is one of an export. As a value it would be written with its whole wrapping.
 pub fn is_exported_line(line: &[u8]) -> bool {
     let is_line = |text: &str| text.contains("\"value_encoding\"") && Line::parse(text).is_ok();

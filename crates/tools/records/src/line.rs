@@ -194,10 +194,12 @@ fn cell(text: Option<&str>, out: &mut Vec<u8>) {
             .all(|c| c.is_ascii_digit() || is_blank(c) || ".,:/eE+%-".contains(c));
     let mut needs_apostrophe = text.starts_with(['\'', '\t', '\r', '\n']) || trimmed.starts_with(FORMULA_SIGNS) || is_number;
     out.push(b'"');
-    // A spreadsheet that splits at semicolons ignores our quotes, so it also starts a cell after a semicolon or line break.
+    // A spreadsheet that splits at semicolons ignores our quotes, so it also starts a cell after a semicolon or line break. An apostrophe
+    // there changes the text for all other readers, so only a formula that could call a function or a program gets one.
     for (index, piece) in text.split_inclusive([';', '\r', '\n']).enumerate() {
         if index > 0 {
-            needs_apostrophe = piece.starts_with('\'') || piece.trim_start_matches([' ', '\t', '"']).starts_with(FORMULA_SIGNS);
+            needs_apostrophe =
+                piece.trim_start_matches([' ', '\t', '"']).starts_with(FORMULA_SIGNS) && piece.contains(['(', '（', '|', '!']);
         }
         append(out, [if needs_apostrophe { "'" } else { "" }, &piece.replace('"', "\"\"")]);
     }
@@ -273,7 +275,9 @@ pub(crate) mod tests {
             ("'a", "''a"),
             ("2027-01-05 18:00", "'2027-01-05 18:00"),
             ("7 dwarfs", "7 dwarfs"),
-            ("a; \"=1;'b\n@c;d", "a;' \"\"=1;''b\n'@c;d"),
+            ("a;-5;'b", "a;-5;'b"),
+            ("[\n  -5,\n  \"@type\"\n]", "[\n  -5,\n  \"\"@type\"\"\n]"),
+            ("a; \"=F(1);b\n@c|d;e", "a;' \"\"=F(1);b\n'@c|d;e"),
         ] {
             let line = line(LineFormat::Csv, &record(None, Some(text.as_bytes())), &[Decoded::Raw, Decoded::Raw]);
             assert_eq!(line, format!("0,5,17,\"null\",,\"text\",\"{expected}\",\"[]\"\r\n"));

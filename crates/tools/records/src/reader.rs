@@ -48,6 +48,8 @@ pub struct Outcome {
     pub undecoded: Undecoded,
     /// Records that have no latest value, since they have no key.
     pub keyless: u64,
+    /// Why the filter may have matched nothing.
+    pub hints: Vec<String>,
 }
 
 /// What is done with each record.
@@ -93,6 +95,7 @@ pub fn read(origin: Origin, located: Located, selection: Selection, printer: Pri
     reader.outcome.missing = located.missing;
     async move {
         _ = reader.run(located.stretches).await;
+        reader.outcome.hints = reader.printer.filter.hints().unwrap_or_default();
         reader.outcome
     }
     .boxed()

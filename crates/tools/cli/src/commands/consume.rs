@@ -238,7 +238,7 @@ fn report(outcome: &Outcome) -> ExitCode {
     if outcome.keyless > 0 {
         eprintln!("Records without a key, which --latest leaves out: {}", outcome.keyless);
     }
-    for sentence in [outcome.undecoded.sentences(), sentences(&outcome.missing)].concat() {
+    for sentence in [outcome.hints.clone(), outcome.undecoded.sentences(), sentences(&outcome.missing)].concat() {
         eprintln!("{}", plain(&sentence));
     }
     if outcome.missing.is_empty() && outcome.undecoded.unfiltered.count == 0 {

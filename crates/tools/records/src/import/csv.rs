@@ -162,7 +162,7 @@ fn if_empty(schema: &Schema, template: &[(String, Value)], name: &str) -> Option
     let is_valid = |value: &Option<Value>| {
         let others = template.iter().filter(|(other, _)| other != name).cloned();
         let object = Value::Object(others.chain(value.clone().map(|value| (name.to_owned(), value))).collect());
-        schema.encode(&object.to_string(), JsonStyle::Plain, None).is_ok()
+        schema.encode(&object.to_string(), JsonStyle::Exact, None).is_ok()
     };
     [None, Some(Value::Null), Some(Value::String(String::new()))]
         .into_iter()

@@ -118,7 +118,7 @@ impl Encoder {
             return Ok(());
         }
         match self.counterpart(id, None).await? {
-            Some((_, schema)) if schema.decode(&payload, JsonStyle::Plain).is_ok() => Err(format!(
+            Some((_, schema)) if schema.decode(&payload, JsonStyle::Exact).is_ok() => Err(format!(
                 "its {} has the schema id {id}, which may mean something else here; export it again with --schema-registry",
                 self.part.as_str()
             )),
@@ -200,7 +200,7 @@ impl Encoder {
         let counterpart = self.counterpart(source_id, stored.fingerprint).await?;
         let exported = counterpart
             .as_ref()
-            .and_then(|(_, schema)| schema.decode(&payload, JsonStyle::Plain).ok());
+            .and_then(|(_, schema)| schema.decode(&payload, JsonStyle::Exact).ok());
         let is_unedited = exported.map(|exported| is_edited(&exported, json)).transpose()? == Some(false);
         if !is_unedited && json == "null" {
             return Ok(None);
@@ -235,7 +235,7 @@ impl Encoder {
                 .await
                 .map_err(|error| error.to_string())?;
         }
-        let encoded = schema.encode(json, JsonStyle::Plain, message);
+        let encoded = schema.encode(json, JsonStyle::Exact, message);
         encoded.map_err(|error| format!("it does not match schema {id}: {error}"))
     }
 
@@ -272,7 +272,7 @@ impl Encoder {
 }
 
 fn encode_with(schema: &Registered, json: &str, message: Option<&str>) -> Result<Bytes, String> {
-    let encoded = schema.encode(json, JsonStyle::Plain, message).map(Bytes::from);
+    let encoded = schema.encode(json, JsonStyle::Exact, message).map(Bytes::from);
     encoded.map_err(|error| format!("it does not match version {} of {}: {error}", schema.version, schema.subject))
 }
 
