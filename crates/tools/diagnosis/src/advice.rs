@@ -69,7 +69,7 @@ pub struct Step {
 /// What a step acts on, so that the console can link to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Target {
-    /// The next record that a group has to read in a partition.
+    /// The records around a group's offset in a partition.
     Record {
         group: String,
         topic: String,

@@ -83,9 +83,9 @@ pub(crate) async fn collect(
     Ok(snapshot)
 }
 
-/// Collects only the metadata and the brokers' observations.
+/// Collects only the brokers and their observations.
 pub(crate) async fn collect_observations(admin: &Admin, timeout: Duration) -> Result<ClusterSnapshot, ClientError> {
-    let metadata = admin.cluster().refresh_patiently(Topics::All).await?;
+    let metadata = admin.cluster().refresh_patiently(Topics::None).await?;
     let wanted = ObservationRequest::default();
     let ids = Vec::from_iter(metadata.brokers.keys().copied());
     let pending = Vec::from_iter(

@@ -12,6 +12,7 @@ mod collect;
 pub mod explanation;
 pub mod findings;
 mod limits;
+pub mod poison;
 pub mod report;
 mod snapshot;
 mod subject;
@@ -42,12 +43,10 @@ pub async fn availability(admin: &Admin, timeout: Duration) -> Result<report::Re
     Ok(check::check(&snapshot))
 }
 
-/// The advisory findings that follow from the brokers' observations alone, for a page that asks often and checks the rest itself.
-pub async fn advisories(admin: &Admin, timeout: Duration) -> Result<Vec<findings::Finding>, ClientError> {
+/// The partitions in which groups stand still, as [`explain`] would name them.
+pub async fn stalls(admin: &Admin, timeout: Duration) -> Result<Vec<poison::Stall>, ClientError> {
     let snapshot = Box::pin(collect::collect_observations(admin, timeout)).await?;
-    let mut findings = check::check(&snapshot).findings;
-    findings.retain(|finding| finding.kind.severity.is_advisory());
-    Ok(findings)
+    Ok(poison::stalls(&snapshot))
 }
 
 /// Explains a subject, or the whole cluster if there is none. `server` is the flags that lead other tools to the cluster.

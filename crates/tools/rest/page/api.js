@@ -1,6 +1,7 @@
 // HTTP requests to the node, and polling for the parts of a page that are visible.
 
 import { h, notice, replace } from "./dom.js";
+import { time } from "./format.js";
 
 /** What /api/cluster has said last. @type {Record<string, any>} */
 export const cluster = {};
@@ -59,30 +60,47 @@ export function pause(ms, signal) {
   });
 }
 
-/** Shows `content` once `update` has filled it, and calls that again and again. An error stands above what was shown last. */
-export function live(signal, ms, content, update) {
-  const problem = h("div", null, h("p", { class: "loading" }, "Loading…"));
+/**
+ * Shows `content` once `update` has filled it, and calls that again and again. An error stands above what was shown last, and so does its
+ * time once that is more than two refreshes ago. After a slow update the pause is `backOff` times as long as that took.
+ */
+export function live(signal, ms, content, update, backOff = 4) {
+  const [problem, age] = [h("div", null, h("p", { class: "loading" }, "Loading…")), h("div", { class: "age" })];
   const body = h("div", { hidden: true }, content);
+  // Whoever selects text wants it to stay.
+  const isSelected = () => !getSelection().isCollapsed && body.contains(getSelection().anchorNode);
+  let [updatedMs, aging] = [];
+  const markStale = () => {
+    if (updatedMs === undefined) return;
+    const why = isSelected() ? "Updates are paused while text is selected." : "It may be out of date.";
+    replace(age, notice("warn", `This is the state of ${time(updatedMs)}. ${why}`));
+    body.classList.add("stale");
+  };
+  const refresh = async () => {
+    await update();
+    updatedMs = Date.now();
+    clearTimeout(aging);
+    aging = setTimeout(markStale, 2 * ms);
+    replace(problem);
+    replace(age);
+    body.hidden = false;
+    body.classList.remove("stale");
+  };
   const repeat = async () => {
     while (!signal.aborted) {
       const began = performance.now();
       try {
-        // Whoever selects text wants it to stay.
-        if (getSelection().isCollapsed || !body.contains(getSelection().anchorNode)) await update();
-        replace(problem);
-        body.hidden = false;
-        body.classList.remove("stale");
+        if (!isSelected()) await refresh();
       } catch (error) {
         replace(problem, notice(error.status === 403 ? "" : "bad", error.message));
-        body.classList.add("stale");
+        markStale();
         if (error.status === 403) return;
       }
-      // A cluster that takes long to answer is asked less often.
-      await pause(Math.max(ms, Math.min(30_000, 4 * (performance.now() - began))), signal);
+      await pause(Math.max(ms, Math.min(30_000, backOff * (performance.now() - began))), signal);
     }
   };
   repeat();
-  return h("div", null, problem, body);
+  return h("div", null, problem, age, body);
 }
 
 /** Shows a table with the rows that `load` returns. */

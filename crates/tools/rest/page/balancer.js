@@ -10,7 +10,7 @@ import { table } from "./table.js";
 /** @typedef {{id: number, draining: boolean, maintenance: boolean, replicas: number}} Marked */
 /** @typedef {{time_ms: number, message: string}} Entry */
 /** @typedef {{marked: Marked[], impaired: number[], healed: number[], directories: {broker: number, path: string, replicas: number}[]}} Brokers */
-/** @typedef {{moves: Move[], queued: number, is_rebalancing: boolean, is_stuck: boolean, problems: string[], waiting: string[]}} Work */
+/** @typedef {{moves: Move[], queued: number, is_rebalancing: boolean, problems: string[], waiting: string[]}} Work */
 /** @typedef {Brokers & Work & {mode: string, rate: number, history: Entry[]}} State */
 
 /** @param {Move} move */
@@ -50,22 +50,11 @@ export function brokerButtons({ marked }, broker) {
   return [jobButton({ job: "maintenance", broker }, Boolean(marks?.maintenance)), jobButton({ job: "drain", broker }, Boolean(marks?.draining))];
 }
 
-/** The tones and sentences for the overview. A sentence without a tone is no problem. @param {State} state */
-export function ofBalancer({ impaired, marked, moves, is_stuck }) {
-  return [
-    ...impaired.map((id) => ["bad", `Node ${id} sends heartbeats, but cannot reach another broker or be reached by it.`]),
-    is_stuck && ["", "The balancer needs help: see below."],
-    moves.some((move) => move.blocked_by) && ["", "Some moves make no progress."],
-    ...marked.filter((it) => it.draining).map(({ id, replicas }) => ["", `Node ${id} is ${replicas ? "draining" : "drained"}.`]),
-    ...marked.filter((it) => it.maintenance).map(({ id }) => ["", `Node ${id} is in maintenance.`]),
-  ].filter(Boolean);
-}
-
 /**
  * A section that stays hidden in a cluster without a balancer, and from users who may not see it. `onState` then gets null.
- * @param {AbortSignal} signal @param {(state: State | null) => void} onState @param {(error: Error) => void} [onError]
+ * @param {AbortSignal} signal @param {(state: State | null) => void} onState
  */
-export function balancerView(signal, onState, onError) {
+export function balancerView(signal, onState) {
   const columns = [...moveColumns, { title: "Copied", number: true, cell: progress }, { title: "Time left", cell: remaining }];
   const action = h("span");
   const moves = table({ label: "Moves", empty: "No replica is moving.", pageRows: 10, columns, tools: action });
@@ -83,7 +72,6 @@ export function balancerView(signal, onState, onError) {
     /** @type {State | null} */
     const state = await call("api/balancer", { signal }).catch((error) => {
       if (error.status === 403) onState(null);
-      else onError?.(error);
       throw error;
     });
     onState(state);

@@ -20,6 +20,15 @@ export function textOf({ bytes, size }) {
   }
 }
 
+/** JSON with the characters in place of their escapes, other than those of ASCII. */
+function unescaped(text) {
+  const resolve = (run) => {
+    const characters = JSON.parse(`"${run}"`);
+    return characters.isWellFormed() ? characters : run;
+  };
+  return text.replace(/\\\\|(?:\\u(?!00[0-7])[0-9a-fA-F]{4})+/g, (run) => (run === "\\\\" ? run : resolve(run)));
+}
+
 const hex = (bytes, between) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(between);
 
 /** For a cell of a table. */
@@ -27,7 +36,7 @@ export function line(part, length = 200) {
   if (part?.decoded) return line(part.decoded, length);
   if (!part || !part.size) return muted(part ? "empty" : "null");
   const text = textOf(part);
-  const whole = text === null ? `0x${hex(part.bytes, "")}` : visible(text);
+  const whole = text === null ? `0x${hex(part.bytes, "")}` : visible(/^\s*[{["]/.test(text) ? unescaped(text) : text);
   const isCut = whole.length > length || part.bytes.length < part.size;
   return h("bdi", { class: text === null && "binary" }, whole.slice(0, length), isCut && muted(`… ${size(part.size)}`));
 }
@@ -43,13 +52,13 @@ export function dump(bytes) {
 }
 
 /** Indented and coloured, or null if it is no object or array. The tokens stay as they are, so long numbers keep their digits. */
-export function json(text) {
+export function json(text, show = visible) {
   try {
     if (typeof JSON.parse(text) !== "object") return null;
   } catch {
     return null;
   }
-  const tokens = text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g);
+  const tokens = unescaped(text).match(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g);
   let depth = 0;
   const newLine = () => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
   const shown = tokens.map((token, index) => {
@@ -58,7 +67,7 @@ export function json(text) {
     if (token === "}" || token === "]") return newLine() + token;
     if (token === ":") return ": ";
     const kind = tokens[index + 1] === ":" ? "name" : token.startsWith('"') ? "string" : "literal";
-    return tokens.length > COLOURED_MAX ? visible(token) : h("span", { class: kind }, visible(token));
+    return tokens.length > COLOURED_MAX ? show(token) : h("span", { class: kind }, show(token));
   });
   return tokens.length > COLOURED_MAX ? shown.join("") : shown;
 }

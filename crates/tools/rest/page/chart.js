@@ -38,7 +38,7 @@ export function chart(label, { empty = "The group has no committed offsets.", fo
     ];
     const tick = (share) => {
       const ms = begin + share * (end - begin);
-      return svg("text", { x: x(ms), y: HEIGHT - 4, "text-anchor": { 0: "start", 1: "end" }[share] ?? "middle" }, time(ms).slice(11));
+      return svg("text", { x: x(ms), y: HEIGHT - 4, "text-anchor": { 0: "start", 1: "end" }[share] ?? "middle" }, time(ms).slice(11, 19));
     };
     const [ms, value] = points.find(([ms]) => ms === picked) ?? points.at(-1);
     replace(

@@ -27,14 +27,11 @@ export const explainLink = (type, name, text = "Explain") => h("a", { href: href
 /** @param {Finding} finding */
 const toneOf = (finding) => (finding.trouble ? "bad" : (finding.advisory || finding.risk || finding.loss) && "warn") || "";
 
-/** The overview's sentences, each with its tone. @param {Finding[]} findings */
-export function ofFindings(findings) {
-  /** @param {Finding} finding */
-  const sentence = ({ caption, count: cases, first: [{ what, reason, about }] }) => [
-    `${caption}: ${count(cases)}. ${visible(what)}: ${visible(reason)}`,
-    explainLink(about[0]?.type, about[0]?.name),
-  ];
-  return findings.map((finding) => ["warn", sentence(finding)]);
+/** A finding as a line of the overview. @param {Finding} finding */
+export function findingItem(finding) {
+  const [{ what, reason, about }] = finding.first;
+  const text = `${finding.caption}: ${count(finding.count)}. ${visible(what)}: ${visible(reason)}`;
+  return h("li", { class: !toneOf(finding) && "muted" }, text, explainLink(about[0]?.type, about[0]?.name));
 }
 
 /** @param {Partial<Subject>} parameters @param {AbortSignal} signal */
@@ -102,7 +99,7 @@ function stepOf({ text, command, target }) {
 /** The link to the page that has the button for a step. @param {Target} target */
 function targetLink({ type, name, topic, partition }) {
   if (type === "transaction") return h("a", { href: href("transactions", { filter: name }) }, "Show the transaction");
-  return h("a", { href: href("group", { name, topic, partition }) }, type === "record" ? "Show the message, or skip it" : "Show the group");
+  return h("a", { href: href("group", { name, topic, partition }) }, type === "record" ? "Show the messages" : "Show the group");
 }
 
 /** @param {Table} described */

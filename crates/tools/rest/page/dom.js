@@ -46,8 +46,13 @@ export function href(page, parameters = {}) {
 /** Notes in the address what is typed into the page, for a reload, a bookmark and the way back. */
 export function remember(parameters) {
   const [page, query] = location.hash.slice(2).split("?");
-  history.replaceState(null, "", href(page, { ...Object.fromEntries(new URLSearchParams(query)), ...parameters }));
+  const all = { ...Object.fromEntries(new URLSearchParams(query)), ...parameters };
+  history.replaceState(null, "", href(page, all));
+  for (const link of document.querySelectorAll(".tabs a")) link.href = tabHref(page, all, link.dataset.tab);
 }
+
+/** A search is kept from tab to tab. The filter of a table and an opened message are not. */
+const tabHref = (page, parameters, tab) => href(page, { ...parameters, filter: null, open: null, tab });
 
 export const topicLink = (name, tab) => h("a", { href: href("topic", { name, tab }) }, name);
 export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
@@ -70,7 +75,7 @@ export function figures(...all) {
 /** `names` has the label of each tab; the first is shown unless the address names another. */
 export function tabs(page, parameters, names) {
   const current = Object.hasOwn(names, parameters.tab ?? "") ? parameters.tab : Object.keys(names)[0];
-  const link = ([tab, label]) => h("a", { href: href(page, { name: parameters.name, tab }), "aria-current": tab === current && "page" }, label);
+  const link = ([tab, label]) => h("a", { href: tabHref(page, parameters, tab), "data-tab": tab, "aria-current": tab === current && "page" }, label);
   return [current, h("nav", { class: "tabs", "aria-label": "Views" }, Object.entries(names).map(link))];
 }
 
@@ -114,11 +119,17 @@ export function toast(text) {
   toastEnds = setTimeout(() => (place.textContent = ""), 5000);
 }
 
-/** Copies the element's text. A page that is neither local nor encrypted has no `navigator.clipboard`. */
-export function copyButton(element, label) {
+/** Copies the element's text, or what `original` returns. A page that is neither local nor encrypted has no `navigator.clipboard`. */
+export function copyButton(element, label, original = () => element.textContent) {
+  const put = (event) => {
+    event.clipboardData.setData("text/plain", original());
+    event.preventDefault();
+  };
   const copy = ({ target }) => {
     getSelection().selectAllChildren(element);
+    document.addEventListener("copy", put);
     if (document.execCommand("copy")) target.textContent = "Copied";
+    document.removeEventListener("copy", put);
     setTimeout(() => (target.textContent = "Copy"), 2000);
   };
   return button("Copy", copy, "small", label);

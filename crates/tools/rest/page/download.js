@@ -1,13 +1,13 @@
 // Saves the results of a search, which the node writes as JSON lines or CSV.
 
-import { request } from "./api.js";
+import { pause, request } from "./api.js";
 import { h } from "./dom.js";
-
-/** @typedef {{query: object, found: number, left?: number[][], offline?: number[], undecoded?: string}} Search */
 
 /** The response ends in a line about the file, which is no part of it. */
 const SUMMARY_BYTES_MAX = 64 * 1024;
 const SUMMARY_START = '{"saved":';
+const ATTEMPTS_MAX = 3;
+const RETRY_PAUSE_MS = 1000;
 
 /** @type {(blob: Blob, name: string) => void} */
 export const saveFile = (blob, name) => {
@@ -17,7 +17,7 @@ export const saveFile = (blob, name) => {
 };
 
 /**
- * Saves all matches of a search. Returns their number, and sentences about what the file lacks.
+ * Saves all matches of a search. Returns their number, and sentences about what the file lacks. A download that fails begins again.
  * @param {{topic: string}} query
  * @param {"jsonl" | "csv"} format
  * @param {AbortSignal} signal
@@ -25,6 +25,19 @@ export const saveFile = (blob, name) => {
  * @returns {Promise<{saved: number, warnings: string[]}>}
  */
 export async function downloadMatches(query, format, signal, onProgress) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await download(query, format, signal, onProgress);
+    } catch (error) {
+      const { status = 500 } = /** @type {{status?: number}} */ (error);
+      if (signal.aborted || attempt === ATTEMPTS_MAX || (status < 500 && status !== 429)) throw error;
+    }
+    await pause(RETRY_PAUSE_MS, signal);
+  }
+}
+
+/** @type {typeof downloadMatches} */
+async function download(query, format, signal, onProgress) {
   const response = await request("api/download", { signal, body: { query, format } });
   let bytes = 0;
   const counter = new TransformStream({

@@ -5,13 +5,12 @@ import { change } from "./change.js";
 import { chart } from "./chart.js";
 import { command } from "./command.js";
 import { explainLink } from "./diagnosis.js";
-import { bar, button, field, figures, h, heading, href, input, muted, replace, section, select, topicLink } from "./dom.js";
+import { bar, button, field, figures, h, heading, href, input, muted, notice, replace, section, select, topicLink } from "./dom.js";
 import { count, counted, partitionList, sum, visible } from "./format.js";
 import { isRebalancing, stateBadge, typeName } from "./groups.js";
+import { loadStalls, showAround, stallNotice } from "./poison.js";
 import { hostOf, memberName, rebalances } from "./rebalances.js";
-import { markStuck, watch } from "./stuck.js";
 import { numbers, table } from "./table.js";
-import { showNext, stuckNotice } from "./unblock.js";
 
 const SAMPLE_MS = 2000;
 /** The past may take a long scan, which is not begun again at once after it has failed. */
@@ -39,7 +38,6 @@ export function group(parameters, signal) {
     const isNew = past.minutes !== asked;
     try {
       const told = await call("api/group/history", { query: { group: name, ...(isNew ? { minutes: asked } : { from: past.next }) }, signal });
-      markStuck(name, told.stuck ?? []);
       const generations = isNew ? told.generations : [...past.generations, ...told.generations].slice(-100);
       Object.assign(past, { generations, next: told.next, minutes: asked, lacking: null }, isNew && { lag: told.lag });
     } catch (error) {
@@ -58,10 +56,12 @@ export function group(parameters, signal) {
     replace(timeline, rebalances(events));
   }
 
+  const positionOf = ({ topic, partition }) => now.partitions.find((other) => other.topic === topic && other.partition === partition);
   let reading = null;
-  // The diagnosis links to the next message of one partition.
+  // The diagnosis links to the messages of one partition.
   let isLinkPending = true;
   const update = async () => {
+    const stalling = loadStalls(signal);
     now = await call("api/group", { query: { group: name }, signal });
     const lag = now.partitions.some((partition) => partition.lag !== null) ? sum(now.partitions, (partition) => partition.lag) : null;
     if (lag !== null) samples.push([now.time_ms, lag]);
@@ -70,13 +70,14 @@ export function group(parameters, signal) {
     const isSettled = !isRebalancing(now.state);
     if (isSettled && JSON.stringify(seen.at(-1)?.members) !== JSON.stringify(now.members)) seen = [...seen.slice(-99), now];
     const facts = [["Members", count(now.members.length)], ["Total lag", count(lag)], ["Assignor", visible(now.assignor) || "–"]];
-    const stuck = watch(name, now);
-    replace(alert, stuckNotice(stuck, now.members.length > 0, (position) => nextMessage(name, now.type, position)));
+    // The coordinator's finding may be a few seconds older than the offsets.
+    const stuck = (await stalling).filter((stall) => stall.group === name && now.members.length > 0 && positionOf(stall) && positionOf(stall).lag !== 0);
+    replace(alert, stallNotice(stuck, (stall) => showAround(name, now, positionOf(stall))), lossNotice(now.partitions));
     replace(summary, figures(["Type", typeName(now.type)], ["State", stateBadge(now.state, stuck.length > 0)], ...facts, ["Coordinator", `Node ${now.coordinator}`]));
     partitions.set(now.partitions);
     members.set(now.members);
     const linked = now.partitions.find(({ topic, partition }) => topic === parameters.topic && String(partition) === parameters.partition);
-    if (linked && isLinkPending) nextMessage(name, now.type, linked);
+    if (linked && isLinkPending) showAround(name, now, linked);
     isLinkPending = false;
     draw();
     if (now.type !== "share" && performance.now() >= past.retryAt) reading ??= readPast().then(() => (reading = null));
@@ -89,14 +90,20 @@ export function group(parameters, signal) {
   return [heading("Groups", visible(name), explainLink("group", name), actions), live(signal, SAMPLE_MS, content, update)];
 }
 
+function lossNotice(partitions) {
+  const behind = partitions.filter(({ committed, start }) => committed !== null && committed < start);
+  const [lost, where] = [sum(behind, ({ committed, start }) => start - committed), partitionList(behind.map(({ topic, partition }) => [topic, partition]))];
+  return lost > 0 && notice("bad", `The group has lost ${counted(lost, "offset")} of ${where}: the messages were deleted before it committed them.`);
+}
+
 function partitionTable(name, group) {
   const largest = () => group().partitions.reduce((most, partition) => Math.max(most, partition.lag), 1);
   const member = (id) => group().members.find((member) => member.id === id);
   const reader = ({ readers, member: id }) => (readers > 1 ? counted(readers, "member") : id ? memberName(member(id)) : muted("none"));
-  const actions = ({ topic, partition, lag }) => {
+  const actions = ({ topic, partition, start, end }) => {
     // The row may be older than the offsets.
     const latest = () => group().partitions.find((other) => other.topic === topic && other.partition === partition);
-    const next = lag > 0 && button("Next message", () => nextMessage(name, group().type, latest()), "small", `Next message of ${topic} ${partition}`);
+    const next = end > start && button("Messages", () => showAround(name, group(), latest()), "small", `Messages of ${topic} ${partition}`);
     return [button("Move", () => move(name, group().type, latest()), "small", `Move ${topic} ${partition}`), next];
   };
   return table({
@@ -134,8 +141,6 @@ function resetCommand(group, type, partitions, target) {
   const scope = [type === "streams" ? "--input-topic" : "--topic", partitions];
   return command(TOOLS[type] ?? "consumer-groups", "--reset-offsets", ["--group", group], scope, target, "--execute");
 }
-
-const nextMessage = (group, type, at) => showNext(group, at, (offset) => resetCommand(group, type, `${at.topic}:${at.partition}`, ["--to-offset", offset]));
 
 /** Proposes to skip one message. */
 function move(group, type, { topic, partition, committed, end }) {

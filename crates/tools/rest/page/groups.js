@@ -3,7 +3,7 @@
 import { live, request } from "./api.js";
 import { badge, h, heading, href, muted, topicLink } from "./dom.js";
 import { count, visible } from "./format.js";
-import { watch } from "./stuck.js";
+import { loadStalls } from "./poison.js";
 import { numbers, table } from "./table.js";
 
 const TOPICS_NAMED = 3;
@@ -18,8 +18,9 @@ export const typeName = (type) => ({ classic: "Classic", consumer: "Consumer", s
 let isPaged = false;
 
 async function loadPage(signal, query) {
-  const response = await request("api/groups", { signal, query });
-  const rows = (await response.json()).map((group) => ({ ...group, isStuck: watch(group.name, group).length > 0 }));
+  const [response, stalls] = await Promise.all([request("api/groups", { signal, query }), loadStalls(signal)]);
+  const stuck = new Set(stalls.map((stall) => stall.group));
+  const rows = (await response.json()).map((group) => ({ ...group, isStuck: stuck.has(group.name) && group.members > 0 && group.lag !== 0 }));
   return { rows, total: Number(response.headers.get("X-Total-Count")) };
 }
 

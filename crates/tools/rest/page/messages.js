@@ -1,20 +1,17 @@
-// The messages of a topic: search, live tail, and one message in full.
+// The messages of a topic: search and live tail.
 
-import { call, pause, request } from "./api.js";
-import { decode, dump, json, line, textOf } from "./bytes.js";
-import { badge, button, copyButton, dialog, field, h, input, muted, notice, remember, replace, section, select } from "./dom.js";
-import { downloadMatches, saveFile } from "./download.js";
-import { count, counted, size, sum, time, visible } from "./format.js";
-import { copyMessage } from "./records.js";
-import { schemaOf } from "./schemas.js";
-import { numbers, table } from "./table.js";
+import { call, pause } from "./api.js";
+import { decode } from "./bytes.js";
+import { button, field, h, input, muted, notice, remember, replace, select, toast } from "./dom.js";
+import { downloadMatches } from "./download.js";
+import { count, counted, size, sum, visible } from "./format.js";
+import { messageColumns, openMessage } from "./message.js";
+import { table } from "./table.js";
+import { timeField } from "./timefield.js";
 
 const PAGE = 50;
-const ROWS_MAX = 1000;
 const TAIL_ROWS_MAX = 200;
 const TAIL_PAUSE_MS = 500;
-/** Of an opened key or value; the download has all. */
-const SHOWN_BYTES_MAX = 256 * 1024;
 
 const FORMATS = Object.entries({ auto: "Automatic", raw: "Text or hex", integer: "Integer", message_pack: "MessagePack" });
 
@@ -22,12 +19,26 @@ const offsetsIn = (stretches) => sum(stretches, ([, from, to]) => to - from);
 
 export function messages(topic, parameters, signal) {
   const [status, downloads, more] = [h("div", { class: "progress" }), h("div"), h("div", { class: "pager" })];
-  const list = table({ label: "Messages", pageRows: ROWS_MAX, columns: columns(topic) });
+  const list = table({ label: "Messages", pageRows: Number.MAX_SAFE_INTEGER, columns: messageColumns(open) });
   const tail = button("Live tail", () => (tail.ariaPressed === "true" ? stopTail() : start(true)));
   const form = searchForm(parameters, tail, () => start(false));
   let running = new AbortController();
   signal.addEventListener("abort", () => running.abort());
   addEventListener("produced", () => tail.ariaPressed === "true" || start(false), { signal });
+
+  /** The address names the message while it is open. */
+  function open(message) {
+    remember({ open: `${message.partition}:${message.offset}` });
+    openMessage(topic, message).addEventListener("close", () => signal.aborted || document.querySelector(".drawer[open]") || remember({ open: "" }));
+  }
+
+  async function openLinked(place) {
+    const [partition, offset] = place.split(":").map(Number);
+    const { key_format, value_format } = Object.fromEntries(new FormData(form));
+    const [message] = await readMore({ query: { topic, partition, uncommitted: true, key_format, value_format }, left: [[partition, offset, offset + 1]], found: 0 }, 1, signal);
+    if (message) open(message);
+    else toast(`Partition ${partition} has no message at offset ${offset}.`);
+  }
 
   /** Ends what runs, and gives the next task its own signal. */
   async function run(task) {
@@ -50,7 +61,7 @@ export function messages(topic, parameters, signal) {
   function start(isTail) {
     tail.ariaPressed = String(isTail);
     const values = Object.fromEntries(new FormData(form));
-    remember({ offset: "", time: "", committed: "", ...values });
+    remember({ offset: "", time: "", uncommitted: "", ...values });
     list.set([]);
     replace(status, h("span", { class: "loading" }, "Reading…"));
     const query = queryOf(topic, values);
@@ -62,8 +73,7 @@ export function messages(topic, parameters, signal) {
     const wanted = search.found + PAGE;
     do {
       const found = await step(search, wanted - search.found, own);
-      search.rows = [...search.rows, ...found].slice(-ROWS_MAX);
-      list.set(search.rows);
+      if (found.length) list.set((search.rows = [...search.rows, ...found]));
       tell(search, stop);
     } while (search.left.length && search.found < wanted);
     tell(search, false);
@@ -71,12 +81,13 @@ export function messages(topic, parameters, signal) {
 
   function tell(search, stop) {
     const searched = search.total - offsetsIn(search.left);
-    const isFiltered = ["key", "text", "fields"].some((name) => search.query[name] !== undefined);
+    const isFiltered = ["key", "text", "fields", "until_ms"].some((name) => search.query[name] !== undefined);
     const scope = isFiltered ? ` in ${count(searched)} of ${counted(search.total, "offset")}` : search.left.length ? ", and more" : "";
     const text = search.found || stop || isFiltered ? `${counted(search.found, "message")}${scope}` : "There are no messages here.";
     const saver = ([format, name]) => button(`Download ${name}`, () => run((own) => save(search, format, own)), "small");
     const savers = !stop && search.found > 0 && Object.entries({ jsonl: "JSON lines", csv: "CSV" }).map(saver);
-    replace(status, h("span", { class: stop ? "loading" : "muted" }, text), stop, offline(search), undecoded(search));
+    const hints = !stop && !search.found && search.hints?.map((hint) => notice("warn", visible(hint)));
+    replace(status, h("span", { class: stop ? "loading" : "muted" }, text), stop, hints, offline(search), heldBack(search), undecoded(search));
     replace(downloads, savers);
     replace(more, !stop && search.left.length > 0 && button("Load more", () => run((own) => nextPage(search, own))));
   }
@@ -85,13 +96,13 @@ export function messages(topic, parameters, signal) {
     const stop = button("Stop", () => run(() => tell(shown, false)), "small");
     const progress = h("span", { class: "loading" }, "Collecting…");
     replace(status, progress, stop);
-    const { saved, warnings } = await downloadMatches(shown.query, format, own, (bytes) => replace(progress, `Collected ${size(bytes)}…`));
-    tell(shown, false);
+    const collecting = downloadMatches(shown.query, format, own, (bytes) => replace(progress, `Collected ${size(bytes)}…`));
+    const { saved, warnings } = await collecting.finally(() => own.aborted || tell(shown, false));
     replace(status, muted(`Saved ${counted(saved, "message")}`), warnings.map((text) => notice("warn", visible(text))));
   }
 
   /** Asks for the newest of what has come since the last time. A reader cannot follow more than a page each time. */
-  async function follow({ offset, time_ms, ...query }, own) {
+  async function follow({ offset, time_ms, until_ms, ...query }, own) {
     const ends = new Map();
     let [rows, passed] = [[], 0];
     while (!own.aborted) {
@@ -99,9 +110,7 @@ export function messages(topic, parameters, signal) {
       const from = ends.size ? { offsets: [...ends] } : { offset: Number.MAX_SAFE_INTEGER };
       const search = { query: { ...query, newest_first: true, ...from }, found: 0 };
       try {
-        const fresh = [];
-        do fresh.push(...(await step(search, PAGE - search.found, own)));
-        while (search.left.length && search.found < PAGE);
+        const fresh = await readMore(search, PAGE, own);
         for (const partition of search.offline) if (!ends.has(partition)) ends.set(partition, Number.MAX_SAFE_INTEGER);
         for (const [partition, , end] of search.searched) ends.set(partition, end);
         passed += offsetsIn(search.left);
@@ -117,11 +126,20 @@ export function messages(topic, parameters, signal) {
   }
 
   start(false);
+  if (/^\d+:\d+$/.test(parameters.open)) openLinked(parameters.open).catch((error) => signal.aborted || toast(error.message));
   return h("div", { class: "messages" }, form, h("div", { class: "outcome" }, status, downloads), list.node, more);
 }
 
+/** The next messages of a search; fewer than wanted only at its end. */
+export async function readMore(search, wanted, signal) {
+  const found = [];
+  do found.push(...(await step(search, wanted - found.length, signal)));
+  while (search.left.length && found.length < wanted);
+  return found;
+}
+
 /** One request of a search, which notes where the next goes on. */
-export async function step(search, wanted, signal) {
+async function step(search, wanted, signal) {
   const answer = await call("api/messages", { signal, body: { ...search.query, count: wanted, left: search.left, span: search.span } });
   const isStuck = search.span === 1 && !answer.messages.length && answer.left.length && offsetsIn(answer.left) === offsetsIn(search.left);
   if (isStuck) throw new Error("The brokers send no messages. Try again later.");
@@ -130,11 +148,17 @@ export async function step(search, wanted, signal) {
   search.offline = [...new Set([...(search.offline ?? []), ...answer.offline])];
   Object.assign(search, { left: answer.left, span: answer.span, found: search.found + answer.messages.length });
   search.undecoded ??= answer.undecoded;
+  search.held_back ??= answer.held_back;
+  // A hint holds only if every step gives it.
+  if (answer.hints) search.hints = answer.hints.filter((hint) => search.hints?.includes(hint) ?? true);
   const formats = { key: search.query.key_format, value: search.query.value_format };
   return answer.messages.map((message) => ({ ...message, formats, key: decode(message.key), value: decode(message.value) }));
 }
 
 const offline = (search) => search.offline.length > 0 && notice("warn", `Skipped because there is no leader: partition ${search.offline.join(", ")}.`);
+
+const heldBack = ({ held_back }) =>
+  held_back?.length > 0 && notice("", `An open transaction holds back the newest messages of partition ${held_back.join(", ")}. Tick "Include uncommitted" to see them.`);
 
 const undecoded = (search) => search.undecoded && notice("warn", `Some messages are searched and shown undecoded or unchecked. ${visible(search.undecoded)}`);
 
@@ -143,10 +167,11 @@ function queryOf(topic, values) {
   return {
     topic,
     newest_first: values.from === "newest",
-    committed_only: Boolean(values.committed),
+    uncommitted: Boolean(values.uncommitted),
     partition: number(values.partition),
     offset: number(values.offset),
-    time_ms: values.time ? new Date(values.time).getTime() : undefined,
+    time_ms: values.time ? Date.parse(values.time) : undefined,
+    until_ms: values.until ? Date.parse(values.until) : undefined,
     key: values.key || undefined,
     text: values.text || undefined,
     fields: values.fields.trim() || undefined,
@@ -160,7 +185,7 @@ function searchForm(given, tail, search) {
   const from = select("from", "Start at", starts, given.from);
   const places = [
     field("Offset", input("offset", { type: "number", min: 0, max: Number.MAX_SAFE_INTEGER, required: true, value: given.offset })),
-    field("Time", input("time", { type: "datetime-local", step: 1, required: true, value: given.time })),
+    timeField("Time", "time", { required: true, value: given.time }).node,
   ];
   const showPlace = () => {
     for (const place of places) {
@@ -183,96 +208,15 @@ function searchForm(given, tail, search) {
     { class: "search", role: "search", onsubmit },
     field("Start at", from),
     places,
+    timeField("Before", "until", { value: given.until }).node,
     field("Partition", input("partition", { type: "number", min: 0, max: 2 ** 31 - 1, placeholder: "All", value: given.partition })),
     field("Key is", input("key", { placeholder: "Text or 0x…", value: given.key })),
     field("Contains", input("text", { type: "search", placeholder: "In key, value or header", value: given.text })),
     field("Value's fields", input("fields", { placeholder: "customer.id = 42 && total > 10", value: given.fields })),
     format("Key as", "key_format"),
     format("Value as", "value_format"),
-    h("label", { class: "check" }, input("committed", { type: "checkbox", checked: Boolean(given.committed) }), "Committed only"),
+    h("label", { class: "check" }, input("uncommitted", { type: "checkbox", checked: Boolean(given.uncommitted) }), "Include uncommitted"),
     h("button", { class: "primary" }, "Search"),
     tail,
   );
-}
-
-function columns(topic) {
-  const label = (message) => `Open offset ${message.offset} of partition ${message.partition}`;
-  return [
-    { title: "Time", class: "tight", cell: (message) => button(time(message.time_ms, true), () => openMessage(topic, message), "link", label(message)) },
-    numbers("Partition", (message) => message.partition),
-    numbers("Offset", (message) => message.offset, String),
-    { title: "Key", class: "data key", cell: (message) => line(message.key, 60) },
-    { title: "Value", class: "data value", cell: (message) => line(message.value) },
-    { title: "Format", class: "tight", cell: ({ key, value }) => [key?.problem && formatBadge(key, "Key: "), value && formatBadge(value)] },
-  ];
-}
-
-function formatBadge(part, prefix = "") {
-  if (part.problem) {
-    const text = part.is_invalid ? (part.decoded ? "Violates its schema" : "Cannot be decoded") : "Not decoded";
-    return Object.assign(badge(prefix + text, part.is_invalid ? "bad" : "warn"), { title: visible(part.problem) });
-  }
-  return badge(part.decoded?.format ?? (textOf(part) === null ? "Binary" : "Text"));
-}
-
-/** `action` is a further button. Returns the dialog. */
-export function openMessage(topic, message, action) {
-  const headers = table({
-    label: "Headers",
-    pageRows: ROWS_MAX,
-    columns: ["Name", "Value"].map((title, side) => ({ title, class: "data", cell: (header) => line(decode(header[side]), 2048) })),
-  });
-  headers.set(message.headers);
-  const unshown = message.header_count - message.headers.length;
-  const copy = (text, target) => button(text, () => copyMessage(topic, message, target));
-  return dialog(
-    `Partition ${message.partition}, offset ${message.offset}`,
-    "drawer",
-    h("p", { class: "muted" }, time(message.time_ms, true)),
-    h("div", { class: "tools" }, action, copy("Copy to another topic", ""), copy("Produce again", topic)),
-    ["Key", "Value"].map((title) => part(topic, message, title)),
-    message.header_count > 0 && section("Headers", headers.node, unshown > 0 && muted(`and ${count(unshown)} more`)),
-  );
-}
-
-function part(topic, message, title) {
-  const name = title.toLowerCase();
-  const { partition, offset, [name]: first } = message;
-  if (!first?.size && !first?.decoded) return section(title, line(first), first?.problem && notice("warn", visible(first.problem)));
-  const [content, forms, note] = [h("pre", { tabindex: 0, "aria-label": title }), h("span", { class: "forms" }), h("div")];
-  const failed = (error) => replace(note, notice("bad", error.message));
-  const read = (more) => request("api/bytes", { query: { topic, partition, offset, part: name, ...more } });
-
-  let { bytes, decoded } = first;
-
-  function show(chosen) {
-    const text = textOf({ bytes, size: first.size });
-    const indented = text !== null && json(text);
-    const asDecoded = decoded && { [decoded.format]: () => json(textOf(decoded)) ?? visible(textOf(decoded) ?? "") };
-    const all = { ...asDecoded, ...(indented && { JSON: () => indented }), ...(text !== null && { Text: () => visible(text) }), Hex: () => dump(bytes) };
-    chosen ??= Object.keys(all)[0];
-    const choice = (form) => h("button", { class: "small", "aria-pressed": String(form === chosen), onclick: () => show(form) }, form);
-    replace(forms, Object.keys(all).map(choice));
-    replace(content, all[chosen]());
-    const shown = chosen === decoded?.format ? decoded : { bytes, size: first.size };
-    const isCut = shown.bytes.length < shown.size;
-    const problem = first.problem && notice("warn", visible(first.problem));
-    replace(note, isCut && muted(`The first ${size(shown.bytes.length)} are shown. Download it to see everything.`), problem);
-  }
-
-  async function download() {
-    saveFile(await (await read()).blob(), `${topic}-${partition}-${offset}-${name}.bin`);
-  }
-
-  show();
-  const readMore = async (more) => new Uint8Array(await (await read({ bytes_max: SHOWN_BYTES_MAX, ...more })).arrayBuffer());
-  const showMore = async () => {
-    if (decoded && decoded.bytes.length < decoded.size) decoded = { ...decoded, bytes: await readMore({ format: message.formats[name] }) };
-    if (bytes.length < first.size) bytes = await readMore();
-    if (bytes !== first.bytes || decoded !== first.decoded) show();
-  };
-  showMore().catch(failed);
-  const save = button("Download", () => download().catch(failed), "small", `Download the ${name}`);
-  const tools = h("div", { class: "tools" }, forms, muted(size(first.size)), copyButton(content, `Copy the ${name}`), save);
-  return section(title, tools, content, note, schemaOf(topic, name, first));
 }

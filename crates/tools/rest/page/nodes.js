@@ -10,15 +10,15 @@ import { numbers, table } from "./table.js";
 import { uploadView } from "./uploads.js";
 
 /** From this share on a disk counts as nearly full. */
-export const FULL = 0.9;
+const FULL = 0.9;
 /** A voter that the leader has not heard of for so long counts as silent. */
 const SILENT_MS = 5000;
 /** Only the quorum can note that a broker is down. */
-export const LAST_KNOWN = "Brokers and partitions are shown as they were last known.";
+const LAST_KNOWN = "Brokers and partitions are shown as they were last known.";
 
-const STATES = { up: "Up", down: "Down", fenced: "Fenced", full: "Disk full" };
+const STATES = { up: "Up", down: "Down", silent: "Not responding", fenced: "Fenced", full: "Disk full" };
 
-export const usedShare = (disk) => (disk.total > 0 && disk.free !== null ? 1 - disk.free / disk.total : null);
+const usedShare = (disk) => (disk.total > 0 && disk.free !== null ? 1 - disk.free / disk.total : null);
 
 /** How long the leader has not heard of a member, by its own clock; null if it never has. */
 function silence(quorum, member) {
@@ -28,9 +28,9 @@ function silence(quorum, member) {
 }
 
 /** Only a leader knows who is silent. If there is none, a broker responds with the last one that it knew. */
-export const isFromLeader = (quorum) => quorum.members.some(({ id, fetched_ms }) => id === quorum.leader && fetched_ms >= 0);
+const isFromLeader = (quorum) => quorum.members.some(({ id, fetched_ms }) => id === quorum.leader && fetched_ms >= 0);
 
-export const isSilent = (quorum, member) => (silence(quorum, member) ?? Infinity) > SILENT_MS;
+const isSilent = (quorum, member) => (silence(quorum, member) ?? Infinity) > SILENT_MS;
 
 /** The balancer's state arrives separately, since it needs the controller. */
 export function brokerTable() {
@@ -38,16 +38,17 @@ export function brokerTable() {
   let balancer = null;
   const state = (broker) => {
     const marks = balancer ? brokerBadges(balancer, broker.id) : [];
-    const own = (broker.is_fenced || !marks.length) && badge(STATES[broker.state], broker.is_fenced ? "bad" : "good");
+    const isUp = broker.state === "up";
+    const own = (!isUp || !marks.length) && badge(STATES[broker.state], isUp ? "good" : "bad");
     return [own, marks.map((mark) => [" ", mark])];
   };
-  const link = ({ id, is_fenced }) => (is_fenced ? `Node ${id}` : h("a", { href: href("node", { name: id }) }, `Node ${id}`));
+  const link = ({ id, state }) => (state !== "up" ? `Node ${id}` : h("a", { href: href("node", { name: id }) }, `Node ${id}`));
   const list = table({
     label: "Brokers",
     columns: [
       { title: "Broker", class: "name", value: (broker) => String(broker.id), cell: link },
       { title: "State", cell: state },
-      { title: "Address", class: "data unbroken", value: (broker) => broker.address },
+      { title: "Address", class: "data unbroken", value: (broker) => broker.address ?? "–" },
       { title: "Rack", value: (broker) => visible(broker.rack ?? "–") },
       numbers("Leads", (broker) => broker.leads),
       numbers("Replicas", (broker) => broker.replicas),
@@ -68,7 +69,7 @@ export function brokerTable() {
   };
 }
 
-export const loadBrokers = (signal) => Promise.all([loadCluster({ signal }), call("api/health", { signal })]);
+const loadBrokers = (signal) => Promise.all([loadCluster({ signal }), call("api/health", { signal })]);
 
 function quorumView(signal) {
   const summary = h("div");

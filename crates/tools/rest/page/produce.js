@@ -15,8 +15,9 @@ const messageOf = (given) => ({
   value: given.tombstone ? null : given.value.replaceAll("\r\n", "\n"),
   partition: given.partition,
   headers: given.headers.split(/\r?\n/).filter(Boolean).map((line) => {
-    const at = line.indexOf("=");
-    return at < 0 ? [line, null] : [line.slice(0, at), line.slice(at + 1)];
+    // A name may have a colon in it, as in `ce:type=order`.
+    const [, name, value] = /^(.*?)(?:=|: )(.*)$/.exec(line) ?? /^(.*?):(.*)$/.exec(line) ?? [];
+    return name === undefined ? [line, null] : [name, value];
   }),
 });
 
@@ -92,7 +93,7 @@ export const produce = (topic, partitions) => {
       field("Value", value),
       values.node,
       h("label", { class: "check" }, tombstone, "Tombstone: a null value, which deletes the key from a compacted topic"),
-      field("Headers", headers, "One NAME=VALUE per line. A name alone has a null value."),
+      field("Headers", headers, "One NAME=VALUE or NAME: VALUE per line. A name alone has a null value."),
     ],
     command: (/** @type {Record<string, string>} */ given) => produceCommand(topic, messageOf(given), keys.chosen(), values.chosen()),
     run: async (/** @type {Record<string, string>} */ given) => {
@@ -109,10 +110,12 @@ export const produce = (topic, partitions) => {
       const [{ offset, partition_id: index }] = successes;
       const result = `The message has offset ${offset} in partition ${index}.`;
       try {
-        const needsSearch = isUnplacedTombstone(message) && partitions > 1;
-        const { copies, unknown_keys } = needsSearch ? await call("api/records/spread", { body: { topic, partition: index, offset } }) : { copies: 0, unknown_keys: 0 };
+        // Older versions of the key's schema encode it differently.
+        const key_json = keys.chosen() && message.key;
+        const needsSearch = isUnplacedTombstone(message) && (partitions > 1 || key_json);
+        const { copies, unknown_keys } = needsSearch ? await call("api/records/spread", { body: { topic, partition: index, offset, key_json } }) : { copies: 0, unknown_keys: 0 };
         if (unknown_keys) return `${result} The topic had no value for this key.`;
-        return copies ? `${result} The key also lay in ${counted(copies, "other partition")}, and has a tombstone there too.` : result;
+        return copies ? `${result} The key was also in other partitions or in older versions of its schema, which took ${counted(copies, "more tombstone")}.` : result;
       } catch (error) {
         throw new Error(`${result} But the key may remain in other partitions: ${/** @type {Error} */ (error).message}`);
       } finally {

@@ -20,16 +20,6 @@ function state({ error, lag_ms }) {
   return lag_ms > LAG_MS ? badge(`Stalled for ${duration(lag_ms)}`, "warn") : badge("OK", "good");
 }
 
-/** The tones and sentences for the overview. @param {Uploads} uploads */
-export function ofUploads({ topics, errors }) {
-  const ofTopics = topics.flatMap(({ name, error, lag_ms }) => {
-    if (errors.some((failure) => failure.error === error)) return [];
-    if (error) return [["bad", `Tiered storage fails for ${name}: ${visible(error)}`]];
-    return lag_ms > LAG_MS ? [["warn", `Uploads of ${name} have made no progress for ${duration(lag_ms)}.`]] : [];
-  });
-  return [...errors.map((failure) => ["bad", ofBroker(failure)]), ...ofTopics];
-}
-
 /** A section that stays hidden in a cluster without tiered storage. @param {AbortSignal} signal */
 export function uploadView(signal) {
   /** @param {Topic} topic */

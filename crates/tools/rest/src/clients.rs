@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dohle_client::cluster::Topics;
 use dohle_client::{Admin, ClientConfig, ClientError, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, Properties};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
@@ -12,6 +13,9 @@ use crate::limits::{BODY_BYTES_MAX, CONSOLE_PROBE_TIMEOUT, PERMISSIONS_TRUSTED, 
 
 /// So that an attempt to connect can tell itself why it has failed.
 const CONNECT_GRACE: Duration = Duration::from_millis(500);
+
+/// A shared connection that takes longer over the smallest request may lead to a node that hangs.
+const RESPONSIVE_WITHIN: Duration = Duration::from_secs(1);
 
 pub(crate) struct Clients {
     settings: ClientSettings,
@@ -76,6 +80,21 @@ impl Clients {
             *self.unrestricted_until.lock() = Instant::now() + PERMISSIONS_TRUSTED;
         }
         Ok(admin)
+    }
+
+    /// For checks of the cluster's health, which must not wait for the node that they are to report. If the shared connections are held
+    /// up, it connects anew, as `dohle status` does.
+    pub(crate) async fn responsive_admin(&self) -> Result<Admin, ClientError> {
+        let shared = self.cluster().await?;
+        if let Ok(Ok(_)) = tokio::time::timeout(RESPONSIVE_WITHIN, shared.refresh(Topics::None)).await {
+            return self.admin().await;
+        }
+        let config = ClientConfig {
+            request_timeout: CONSOLE_PROBE_TIMEOUT,
+            ..self.settings.connection.clone()
+        };
+        let admin = Box::pin(Admin::connect(config)).await?;
+        Ok(Box::pin(admin.within_permissions(CONSOLE_PROBE_TIMEOUT)).await)
     }
 
     pub(crate) async fn producer(&self) -> Result<&Producer, ClientError> {

@@ -23,7 +23,6 @@ mod cluster;
 mod decoding;
 mod diagnosis;
 mod download;
-mod fault_tolerance;
 mod files;
 mod group_list;
 mod groups;
@@ -32,7 +31,6 @@ mod gzip;
 mod history;
 mod messages;
 mod mirrors;
-mod outages;
 mod preview;
 mod records;
 mod replication;
@@ -42,6 +40,7 @@ mod schemas;
 mod search;
 mod security;
 mod sign_in;
+mod status;
 mod topic_schemas;
 mod topics;
 mod traffic;
@@ -62,10 +61,9 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/balancer/plan", get(boxed(balancer::plan)))
         .route("/api/balancer/start", post(boxed(balancer::start)))
         .route("/api/balancer/end", post(boxed(balancer::end)))
-        .route("/api/fault-tolerance", get(boxed(fault_tolerance::get)))
         .route("/api/disks", get(boxed(cluster::disks)))
-        .route("/api/outages", get(boxed(outages::get)))
-        .route("/api/findings", get(boxed(diagnosis::advisories)))
+        .route("/api/status", get(boxed(status::get)))
+        .route("/api/stalls", get(boxed(diagnosis::stalls)))
         .route("/api/explain", get(boxed(diagnosis::explain)))
         .route("/api/topics", get(boxed(topics::list)))
         .route("/api/sizes", get(boxed(topics::sizes)))
@@ -77,6 +75,7 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/records/copy", post(boxed(records::copy)))
         .route("/api/records/spread", post(boxed(records::spread)))
         .route("/api/records/delete", post(boxed(records::delete)))
+        .route("/api/headers", get(boxed(messages::headers)))
         .route("/api/messages", post(boxed(messages::find)))
         .route("/api/groups", get(boxed(group_list::get)))
         .route("/api/group", get(boxed(groups::get)).delete(boxed(groups::delete)))

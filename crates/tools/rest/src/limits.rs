@@ -171,7 +171,7 @@ pub const CONSOLE_SCANS_MAX: usize = 8;
 /// What one fetch of the console takes of each partition: the more partitions, the less.
 pub const CONSOLE_PARTITION_BYTES: std::ops::RangeInclusive<usize> = 32 * 1024..=1024 * 1024;
 
-/// Of each key, value and header in the console's list of messages. The page asks for the rest of a key or value when it is opened.
+/// Of each key and value in the console's list of messages. The page asks for the rest when a message is opened.
 pub const CONSOLE_PREVIEW_BYTES: usize = 1024;
 
 /// Different schema ids that one request of the console looks up.
@@ -183,11 +183,11 @@ pub const CONSOLE_SCHEMA_TIMEOUT: Duration = Duration::from_secs(10);
 /// Transactional ids that the console lists, the open ones first; it counts all.
 pub const CONSOLE_TRANSACTIONS_MAX: usize = 10_000;
 
-/// Headers of one message that the console shows; it counts and searches all.
-pub const CONSOLE_HEADERS_MAX: usize = 100;
+/// Headers of an opened message that the console shows; it counts and searches all.
+pub const CONSOLE_HEADERS_MAX: usize = 1000;
 
 /// What it shows of their names and values together.
-pub const CONSOLE_HEADERS_BYTES_MAX: usize = 8 * 1024;
+pub const CONSOLE_HEADERS_BYTES_MAX: usize = 256 * 1024;
 
 /// The last records of a partition of `__consumer_offsets` that are read for the past of a group.
 pub const CONSOLE_HISTORY_RECORDS_MAX: i64 = 200_000;
@@ -220,12 +220,6 @@ pub(crate) const CONSOLE_GROUP_LISTINGS_MAX: usize = 2;
 pub(crate) const GROUP_CHUNK_FIRST: usize = 50;
 pub(crate) const GROUP_CHUNK_MAX: usize = 1000;
 pub(crate) const GROUP_CHUNK_PARTITIONS: usize = 20_000;
-
-/// The lagging partitions of each group that the list of groups watches for progress.
-pub const CONSOLE_WATCHED_PARTITIONS_MAX: usize = 200;
-
-/// A group's history shows it as stuck after this time without progress. Kafka Connect commits once a minute.
-pub const CONSOLE_STUCK_MS: i64 = 90_000;
 
 /// The JSON that the console encodes with a schema.
 pub const CONSOLE_ENCODED_BYTES_MAX: usize = 1024 * 1024;

@@ -7,7 +7,12 @@ use dohle_text::duration::span_text;
 use dohle_text::shell::quoted;
 
 use super::{Case, Outcome, Step, Target};
+use crate::poison::why_only_near;
 use crate::snapshot::Group;
+
+/// The offsets around a stalled group's that are worth a look. A poll of Java's consumer returns up to 500 records.
+const SHOWN_BEFORE: i64 = 5;
+const SHOWN_AFTER: i64 = 500;
 
 /// The coordinator's report from which the case was made.
 fn problem(case: Case<'_>) -> Option<&GroupProblem> {
@@ -95,17 +100,27 @@ fn record(group: &Group, tp: &TopicPartition) -> Target {
 
 pub(super) fn show_record(case: Case<'_>) -> Option<Outcome> {
     let (group, tp, offset) = stall(case)?;
-    let (topic, partition) = (quoted(&tp.topic), tp.partition);
-    let command = format!("dohle console-consumer {{server}} --topic={topic} --partition {partition} --offset {offset} --max-messages 1");
-    Some(Outcome::Advised(
-        Step::command("to read the first one", command).on(record(group, &tp)),
-    ))
+    let (from, until) = (offset.saturating_sub(SHOWN_BEFORE).max(0), offset.saturating_add(SHOWN_AFTER));
+    let command = format!(
+        "dohle consume {{server}} --partition {} --from {from} --until {until} --format jsonl -- {}",
+        tp.partition,
+        quoted(&tp.topic)
+    );
+    let text = format!(
+        "read the records around offset {offset}. Any of them may be the cause: {}",
+        why_only_near(group.group_type)
+    );
+    Some(Outcome::Advised(Step::command(text, command).on(record(group, &tp))))
 }
 
+/// The command has no offset, because a guess would skip a healthy record.
 pub(super) fn skip_record(case: Case<'_>) -> Option<Outcome> {
     let (group, tp, offset) = stall(case)?;
-    let to = format!("--to-offset {}", offset + 1);
-    reset(group, &tp, "if that record is the cause and can be left out, skip it", &to).map(Outcome::Advised)
+    let text = format!(
+        "if the cause lies before offset {offset}, the consumers pass it when they next start. If it is a later record that can be left \
+         out, move the group to the offset after it, which also skips those in between"
+    );
+    reset(group, &tp, &text, "--to-offset OFFSET").map(Outcome::Advised)
 }
 
 pub(super) fn reset_to_end(case: Case<'_>) -> Option<Outcome> {

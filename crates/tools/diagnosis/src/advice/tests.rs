@@ -153,6 +153,25 @@ fn a_cause_is_listed_only_if_the_state_of_the_group_fits_it() {
 }
 
 #[test]
+fn no_single_record_is_blamed_for_a_stall() {
+    for kind in [problem::STUCK, problem::NOT_FETCHING, problem::NOT_COMMITTING] {
+        let mut snapshot = with_group(kind, 1 << 30);
+        snapshot.ends.insert(TopicPartition::new("t", 0), 9);
+        snapshot.observations.entry(1).or_default().group_problems[0].partition = 0;
+        assert_advice(&snapshot, kind, "--partition 0 --from 0 --until 505", "--to-offset 6");
+        assert_advice(
+            &snapshot,
+            kind,
+            "Any of them may be the cause: by default librdkafka",
+            "share group",
+        );
+        assert_eq!(crate::poison::stalls(&snapshot).len(), 1);
+        snapshot.groups[0].group_type = GroupType::Share;
+        assert_advice(&snapshot, kind, "leaves its whole batch unacknowledged", "librdkafka");
+    }
+}
+
+#[test]
 fn consumers_are_not_added_beyond_the_partitions() {
     let kind = problem::LAG_GROWS;
     assert_advice(

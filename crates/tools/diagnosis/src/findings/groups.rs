@@ -52,7 +52,7 @@ pub(crate) static KINDS: [Kind; 11] = [
     client(
         problem::STUCK,
         "Groups that are stuck at one offset",
-        "check what that client does with the records from that offset on; {explain}",
+        "check what that client does with the records around that offset; {explain}",
     )
     .with_causes(&causes::OF_STUCK_GROUP)
     .with_remedies(&[Remedy::ShowRecord, Remedy::SkipRecord])
@@ -63,12 +63,14 @@ pub(crate) static KINDS: [Kind; 11] = [
         "check that client's log and threads; {explain}",
     )
     .with_causes(&causes::OF_IDLE_CONSUMER)
+    .with_remedies(&[Remedy::ShowRecord])
     .causing(FALLING_BEHIND),
     client(
         problem::NOT_COMMITTING,
         "Groups that fetch without committing",
         "check whether that client hangs on a record, or its commits fail; {explain}",
     )
+    .with_remedies(&[Remedy::ShowRecord])
     .causing(FALLING_BEHIND),
     client(problem::LAG_GROWS, "Groups whose lag grows", "make the consumers faster; {explain}")
         .with_remedies(&[Remedy::AddConsumers])

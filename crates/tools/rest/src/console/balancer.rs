@@ -44,7 +44,6 @@ pub(super) async fn get(caller: Caller) -> RestResult {
         "directories": Value::from_iter(directories),
         "history": Value::from_iter(history),
         "problems": problems(&state),
-        "is_stuck": state.problems.iter().any(|problem| !problem.is_transient),
         "waiting": state.waiting,
     })))
 }

@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use dohle_client::admin::cluster_info::DescribedBroker;
 use dohle_client::admin::log_dirs::LogDirDescription;
 use dohle_client::cluster::Topics;
+use dohle_client::cluster_metadata::{Broker, ClusterMetadata};
 use dohle_client::{Admin, ClientError, TopicPartition};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::messages::describe_quorum::ReplicaState;
 use futures_util::future::join_all;
 use serde::Serialize;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
-use super::outages::probe;
 use super::replication::Reassignments;
 use crate::caller::Caller;
 use crate::error::RestError;
@@ -20,7 +21,7 @@ use crate::limits::{CONSOLE_PROBE_TIMEOUT, CONSOLE_PROBLEMS_MAX, CONSOLE_VOTER_S
 use crate::response::{RestResult, json};
 
 pub(super) async fn brokers(caller: Caller) -> RestResult {
-    let admin = caller.clients().admin().await?;
+    let admin = caller.clients().responsive_admin().await?;
     let cluster = admin.describe_cluster(true).await?;
     let states: Vec<_> = cluster.brokers.iter().map(|described| state(&admin, described)).collect();
     let brokers = cluster.brokers.iter().zip(join_all(states).await).map(|(described, state)| {
@@ -51,8 +52,20 @@ async fn state(admin: &Admin, described: &DescribedBroker) -> &'static str {
     }
 }
 
+/// The log directories of a broker, fenced or not. `None`: it does not respond. Empty: it refuses to tell this user.
+async fn probe(admin: &Admin, broker: &Broker, with_replicas: bool) -> Option<Vec<LogDirDescription>> {
+    match timeout(CONSOLE_PROBE_TIMEOUT, admin.probe_log_dirs(broker, with_replicas))
+        .await
+        .ok()?
+    {
+        Ok(dirs) => Some(dirs),
+        Err(ClientError::Refused { .. }) => Some(Vec::new()),
+        Err(_) => None,
+    }
+}
+
 #[derive(Default, Serialize)]
-struct Health {
+pub(super) struct Health {
     topics: usize,
     partitions: usize,
     offline: usize,
@@ -66,38 +79,44 @@ struct Health {
 }
 
 pub(super) async fn health(caller: Caller) -> RestResult {
-    let admin = caller.clients().admin().await?;
+    let admin = caller.clients().responsive_admin().await?;
     let metadata = admin.cluster().refresh_patiently(Topics::All).await?;
-    let reassignments = Reassignments::of(&admin, &Vec::from_iter(metadata.topics.values())).await;
-    let mut health = Health::default();
-    let mut problems = Vec::new();
-    for topic in metadata.topics.values() {
-        health.topics += usize::from(!topic.is_internal);
-        for partition in &topic.partitions {
-            health.partitions += 1;
-            *health.leaders.entry(partition.leader).or_default() += 1;
-            for &broker in &partition.replicas {
-                *health.replicas.entry(broker).or_default() += 1;
+    Ok(json(&Health::of(&admin, &metadata).await))
+}
+
+impl Health {
+    pub(super) async fn of(admin: &Admin, metadata: &ClusterMetadata) -> Health {
+        let reassignments = Reassignments::of(admin, &Vec::from_iter(metadata.topics.values())).await;
+        let mut health = Health::default();
+        let mut problems = Vec::new();
+        for topic in metadata.topics.values() {
+            health.topics += usize::from(!topic.is_internal);
+            for partition in &topic.partitions {
+                health.partitions += 1;
+                *health.leaders.entry(partition.leader).or_default() += 1;
+                for &broker in &partition.replicas {
+                    *health.replicas.entry(broker).or_default() += 1;
+                }
+                if partition.leader < 0 {
+                    health.offline += 1;
+                } else if reassignments.is_under_replicated(topic, partition) {
+                    health.under_replicated += 1;
+                } else {
+                    continue;
+                }
+                problems.push((topic, partition));
             }
-            if partition.leader < 0 {
-                health.offline += 1;
-            } else if reassignments.is_under_replicated(topic, partition) {
-                health.under_replicated += 1;
-            } else {
-                continue;
-            }
-            problems.push((topic, partition));
         }
+        problems.sort_by_key(|(topic, partition)| (partition.leader >= 0, topic.is_internal));
+        let shown = problems.iter().take(CONSOLE_PROBLEMS_MAX).map(|(topic, partition)| {
+            json!({
+                "topic": &*topic.name, "partition": partition.index,
+                "leader": partition.leader, "replicas": partition.replicas, "in_sync": partition.in_sync,
+            })
+        });
+        health.problems = shown.collect();
+        health
     }
-    problems.sort_by_key(|(topic, partition)| (partition.leader >= 0, topic.is_internal));
-    let shown = problems.iter().take(CONSOLE_PROBLEMS_MAX).map(|(topic, partition)| {
-        json!({
-            "topic": &*topic.name, "partition": partition.index,
-            "leader": partition.leader, "replicas": partition.replicas, "in_sync": partition.in_sync,
-        })
-    });
-    health.problems = shown.collect();
-    Ok(json(&health))
 }
 
 pub(super) async fn quorum(caller: Caller) -> RestResult {

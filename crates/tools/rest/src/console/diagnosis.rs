@@ -3,7 +3,8 @@
 use dohle_client::Admin;
 use dohle_diagnosis::Subject;
 use dohle_diagnosis::explanation::{Entry, Table};
-use dohle_diagnosis::findings::{Finding, Severity, WRITES_REJECTED};
+use dohle_diagnosis::findings::{Finding, Severity};
+use dohle_diagnosis::poison::Stall;
 use dohle_text::shell::quoted;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -21,12 +22,12 @@ pub(super) struct Wanted {
     name: Option<String>,
 }
 
-/// The findings for the overview.
-pub(super) async fn advisories(caller: Caller) -> RestResult {
-    let admin = caller.clients().admin().await?;
-    let findings = dohle_diagnosis::advisories(&admin, CONSOLE_PROBE_TIMEOUT).await?;
-    let server = server_flags(&admin);
-    Ok(json(&Value::from_iter(findings.iter().map(|it| finding(it, None, &server)))))
+/// The partitions in which groups stand still.
+pub(super) async fn stalls(caller: Caller) -> RestResult {
+    let admin = caller.clients().responsive_admin().await?;
+    let stalls = dohle_diagnosis::stalls(&admin, CONSOLE_PROBE_TIMEOUT).await?;
+    let shown = |it: &Stall| json!({"group": it.group, "topic": it.topic, "partition": it.partition, "reason": it.reason});
+    Ok(json(&Value::from_iter(stalls.iter().map(shown))))
 }
 
 /// The JSON of `dohle explain`, with the texts that the page shows.
@@ -38,7 +39,7 @@ pub(super) async fn explain(caller: Caller, Parameters(wanted): Parameters<Wante
         }
         _ => return Err(RestError::bad_request("give both a type and a name, or neither")),
     };
-    let admin = caller.clients().admin().await?;
+    let admin = caller.clients().responsive_admin().await?;
     let server = server_flags(&admin);
     let explanation = dohle_diagnosis::explain(&admin, CONSOLE_PROBE_TIMEOUT, subject, &server).await?;
     let findings = explanation
@@ -54,9 +55,8 @@ pub(super) async fn explain(caller: Caller, Parameters(wanted): Parameters<Wante
     Ok(json(&shown))
 }
 
-fn finding(finding: &Finding, explained: Option<&Subject>, server: &str) -> Value {
+pub(super) fn finding(finding: &Finding, explained: Option<&Subject>, server: &str) -> Value {
     let mut shown = finding.to_json_after(explained, server);
-    shown["fails_writes"] = (finding.kind.fails_writes || *finding.kind == WRITES_REJECTED).into();
     shown["loss"] = (finding.kind.severity == Severity::Loss).into();
     shown
 }
@@ -72,7 +72,7 @@ fn table(table: &Table) -> Value {
 }
 
 /// The same flags as in the commands that the page builds.
-fn server_flags(admin: &Admin) -> String {
+pub(super) fn server_flags(admin: &Admin) -> String {
     let metadata = admin.cluster().metadata();
     let address = metadata
         .brokers

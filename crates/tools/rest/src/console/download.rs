@@ -54,9 +54,22 @@ pub(super) async fn stream(caller: Caller, body: RequestBody) -> RestResult {
         offsets: None,
         cause: Cause::Offline,
     });
-    let missing = missing.collect();
+    let bounds = query.bounds();
+    let mut located = match query.uncommitted {
+        true => Located {
+            stretches,
+            missing: Vec::new(),
+        },
+        // This also finds the committed records that an open transaction holds back.
+        false => Box::pin(bounds.locate(&origin, &Vec::from_iter(stretches.into_keys()))).await,
+    };
+    located.missing.extend(missing);
+    let selection = Selection {
+        bounds,
+        ..Selection::default()
+    };
     let ((lines, chunks), (out, mut pending)) = (mpsc::channel(1), mpsc::channel(1));
-    let reading = read(origin, Located { stretches, missing }, Selection::default(), printer, lines);
+    let reading = read(origin, located, selection, printer, lines);
     tokio::spawn(async move {
         let _permits = permits;
         tokio::select! {

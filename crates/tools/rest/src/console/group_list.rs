@@ -25,10 +25,7 @@ use tokio::sync::Semaphore;
 use super::groups::ends;
 use crate::caller::Caller;
 use crate::error::RestError;
-use crate::limits::{
-    CONSOLE_GROUP_LISTINGS_MAX, CONSOLE_GROUPS_PAGE_MAX, CONSOLE_WATCHED_PARTITIONS_MAX, GROUP_CHUNK_FIRST, GROUP_CHUNK_MAX,
-    GROUP_CHUNK_PARTITIONS,
-};
+use crate::limits::{CONSOLE_GROUP_LISTINGS_MAX, CONSOLE_GROUPS_PAGE_MAX, GROUP_CHUNK_FIRST, GROUP_CHUNK_MAX, GROUP_CHUNK_PARTITIONS};
 use crate::response::{Parameters, RestResult};
 
 /// The response header with the number of groups that match, on all pages.
@@ -67,20 +64,9 @@ struct Row {
     members: Option<usize>,
     topics: BTreeSet<String>,
     lag: Option<i64>,
-    assignor: Option<String>,
-    /// The partitions that lag most.
-    partitions: Vec<LaggingPartition>,
     /// The user may list the group, but not describe it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_hidden: bool,
-}
-
-#[derive(Serialize)]
-struct LaggingPartition {
-    topic: String,
-    partition: i32,
-    committed: i64,
-    lag: i64,
 }
 
 /// A group that matches the query.
@@ -246,24 +232,14 @@ impl Row {
             .map(|(tp, _)| tp)
             .chain(members.flat_map(|member| &member.assignment));
         let topics: BTreeSet<&Arc<str>> = read.map(|tp| &tp.topic).collect();
-        let mut lags = Vec::from_iter(positions.filter_map(|(tp, position)| Some((position.lag(*ends.get(tp)?), tp, position.offset))));
-        lags.sort_unstable();
-        let lagging = lags.iter().rev().take(CONSOLE_WATCHED_PARTITIONS_MAX).filter(|(lag, ..)| *lag > 0);
-        let lagging = lagging.map(|&(lag, tp, committed)| LaggingPartition {
-            topic: tp.topic.to_string(),
-            partition: tp.partition,
-            committed,
-            lag,
-        });
+        let lags = positions.filter_map(|(tp, position)| Some(position.lag(*ends.get(tp)?)));
         Row {
             name: listing.id.clone(),
             group_type: type_name(listing).to_owned(),
             state: listing.state.clone(),
             members: description.map(|description| description.members.len()),
             topics: topics.into_iter().map(|topic| topic.to_string()).collect(),
-            lag: lags.iter().map(|(lag, ..)| *lag).reduce(i64::saturating_add),
-            assignor: description.map(|description| description.assignor.clone()),
-            partitions: lagging.collect(),
+            lag: lags.reduce(i64::saturating_add),
             is_hidden: false,
         }
     }

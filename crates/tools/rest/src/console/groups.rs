@@ -35,12 +35,14 @@ pub(super) async fn get(caller: Caller, Parameters(Named { group }): Parameters<
     let readers = readers(description);
     let all: BTreeSet<TopicPartition> = positions.keys().chain(readers.keys().copied()).cloned().collect();
     let ends = ends(&admin, all.clone()).await?;
+    let starts = offsets(&admin, &Vec::from_iter(ends.keys().cloned()), at::EARLIEST, ReadUncommitted).await?;
     let partitions = all.iter().map(|tp| {
         let (position, end) = (positions.get(tp), ends.get(tp).copied());
         let members = readers.get(tp).map(Vec::as_slice).unwrap_or_default();
         json!({
             "topic": &*tp.topic, "partition": tp.partition, "committed": position.map(|position| position.offset), "end": end,
             "lag": end.zip(position).map(|(end, position)| position.lag(end)),
+            "start": starts.get(tp),
             "member": members.first().map(|member| &member.id), "readers": members.len(),
         })
     });
@@ -52,6 +54,7 @@ pub(super) async fn get(caller: Caller, Parameters(Named { group }): Parameters<
     });
     Ok(json(&json!({
         "time_ms": now_ms(), "state": description.state, "assignor": description.assignor, "coordinator": description.coordinator,
+        "why_only_near": dohle_diagnosis::poison::why_only_near(described.group_type),
         "type": described.group_type.name(), "members": members.collect::<Value>(), "partitions": partitions.collect::<Value>(),
     })))
 }

@@ -23,7 +23,7 @@ use super::scan::{Extent, TimedScan};
 use super::topics::{self, offsets, with_leader};
 use crate::caller::Caller;
 use crate::error::RestError;
-use crate::limits::{CLUSTER_WAIT_MAX, CONSOLE_GENERATIONS_MAX, CONSOLE_HISTORY_RECORDS_MAX, CONSOLE_LAG_POINTS, CONSOLE_STUCK_MS};
+use crate::limits::{CLUSTER_WAIT_MAX, CONSOLE_GENERATIONS_MAX, CONSOLE_HISTORY_RECORDS_MAX, CONSOLE_LAG_POINTS};
 use crate::response::{Parameters, RestResult, json};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -72,16 +72,12 @@ pub(super) async fn get(caller: Caller, Parameters(wanted): Parameters<Wanted>) 
         Some(minutes) => past_lag(&admin, &wanted.group, &past, i64::from(minutes) * 60_000).await?,
         None => Vec::new(),
     };
-    let stuck = match wanted.from {
-        None => stuck(&admin, &wanted.group, &past).await?,
-        Some(_) => Vec::new(),
-    };
     let generations = past
         .generations
         .iter()
         .map(|(offset, time_ms, value)| shown(*offset, *time_ms, value));
     Ok(json(
-        &json!({"next": end, "generations": generations.collect::<Value>(), "lag": lag, "stuck": stuck}),
+        &json!({"next": end, "generations": generations.collect::<Value>(), "lag": lag}),
     ))
 }
 
@@ -125,17 +121,6 @@ impl Past {
         }
         if self.generations.len() > CONSOLE_GENERATIONS_MAX {
             self.generations.pop_front();
-        }
-    }
-
-    fn has_stood_still(&self, tp: &TopicPartition, offset: i64, since_ms: i64) -> bool {
-        match self.commits.get(tp) {
-            Some(commits) => commits
-                .iter()
-                .rev()
-                .take_while(|(_, other)| *other == offset)
-                .any(|(at_ms, _)| *at_ms <= since_ms),
-            None => self.began_ms.is_some_and(|began_ms| began_ms <= since_ms),
         }
     }
 
@@ -188,22 +173,6 @@ async fn past_lag(admin: &Admin, group: &str, past: &Past, window_ms: i64) -> Re
     Ok(points)
 }
 
-/// The partitions that had records waiting a while ago, have received more since, and still have the same committed offset.
-async fn stuck(admin: &Admin, group: &str, past: &Past) -> Result<Vec<Value>, RestError> {
-    let then_ms = now_ms() - CONSOLE_STUCK_MS;
-    let mut still = groups::committed(admin, group).await?;
-    still.retain(|tp, committed| past.has_stood_still(tp, committed.offset, then_ms));
-    let led = Vec::from_iter(groups::ends(admin, still.keys().cloned().collect()).await?.into_keys());
-    let ends_then = offsets(admin, &led, then_ms, ReadUncommitted).await?;
-    // A lag of one may be a transaction's marker.
-    let stuck = still
-        .iter()
-        .filter(|(tp, committed)| ends_then.get(tp).is_some_and(|end| lag(*end, committed.offset) > 1));
-    Ok(stuck
-        .map(|(tp, committed)| json!({"topic": &*tp.topic, "partition": tp.partition, "committed": committed.offset}))
-        .collect())
-}
-
 fn shown(offset: i64, time_ms: i64, generation: &GroupMetadataValue) -> Value {
     let members = generation.members.iter().map(|member| {
         let assignment = ConsumerProtocolAssignment::decode(member.assignment.clone()).ok();
@@ -221,19 +190,6 @@ fn shown(offset: i64, time_ms: i64, generation: &GroupMetadataValue) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn committing_the_same_offset_again_is_no_progress() {
-        let tp = TopicPartition::new("t", 0);
-        let past = Past {
-            commits: BTreeMap::from([(tp.clone(), vec![(10, 7), (20, 1), (30, 7), (40, 7)])]),
-            ..Past::default()
-        };
-        assert_eq!(
-            [15, 25, 35].map(|since_ms| past.has_stood_still(&tp, 7, since_ms)),
-            [false, false, true]
-        );
-    }
 
     #[test]
     fn a_time_whose_commits_may_be_compacted_away_has_no_lag() {

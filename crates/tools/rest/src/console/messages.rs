@@ -1,6 +1,6 @@
-//! Console endpoints for messages: an incremental search whose state the page holds, and the download of one key or value.
+//! Console endpoints for messages: an incremental search whose state the page holds, one message, and the download of its key or value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,6 +8,7 @@ use dohle_client::admin::offsets::at;
 use dohle_client::cluster_metadata::Topic;
 use dohle_client::config::IsolationLevel;
 use dohle_client::{Admin, ConsumerRecord, TopicPartition};
+use dohle_records::bounds::{Bound, Bounds};
 use dohle_records::decoding::{Decoded, Format, Part};
 use dohle_records::filter::Filter;
 use dohle_records::scan::Stretches;
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::decoding::Checker;
-use super::preview::{Preview, shown};
+use super::preview::{self, Preview, shown};
 use super::scan::{Extent, TimedScan};
 use super::search::{Found, Search};
 use super::topics::{describe, offsets, with_leader};
@@ -34,14 +35,17 @@ pub(super) struct Query {
     count: usize,
     #[serde(default)]
     newest_first: bool,
+    /// Also the records that a `read_committed` consumer does not get.
     #[serde(default)]
-    committed_only: bool,
+    pub(super) uncommitted: bool,
     partition: Option<i32>,
     /// Where to begin: at one offset in all partitions, at a time, or at an offset of each.
     offset: Option<i64>,
     time_ms: Option<i64>,
     #[serde(default)]
     offsets: Vec<(i32, i64)>,
+    /// Only records before this time.
+    until_ms: Option<i64>,
     /// The whole key, as text or as `0x` with hexadecimal digits.
     key: Option<String>,
     /// A part of the key, of the value or of a header.
@@ -52,9 +56,6 @@ pub(super) struct Query {
     pub(super) key_format: Format,
     #[serde(default)]
     pub(super) value_format: Format,
-    /// The matches are not checked against their JSON Schemas.
-    #[serde(default)]
-    is_download: bool,
     /// As the answer to the step before has them.
     left: Option<Vec<(i32, i64, i64)>>,
     span: Option<u32>,
@@ -74,13 +75,18 @@ pub(super) async fn find(caller: Caller, body: RequestBody) -> RestResult {
     let mut search = Search::new(stretches, query.newest_first, i64::from(span), query.count);
     // Where single records take that long, less cannot be asked for.
     let time_max = if span == 1 { CLUSTER_WAIT_MAX } else { CONSOLE_STEP_TIME };
-    let extent = if filter.is_empty() { Extent::Page } else { Extent::All };
+    let extent = if filter.is_empty() && query.until_ms.is_none() {
+        Extent::Page
+    } else {
+        Extent::All
+    };
     let mut scan = TimedScan::begin(&caller, &topic, search.step().clone(), query.isolation(), extent, time_max).await?;
     let began = Instant::now();
     let (mut checker, mut undecoded) = (Checker::new(&caller), None);
     while let Some(records) = scan.next().await? {
         for record in &records {
-            if search.is_satisfied(record.partition) {
+            search.pass(record.partition, record.timestamp_ms);
+            if search.is_satisfied(record.partition) || !query.covers(record.timestamp_ms) {
                 continue;
             }
             let key = checker.decode(record, Part::Key, query.key_format).await;
@@ -93,7 +99,7 @@ pub(super) async fn find(caller: Caller, body: RequestBody) -> RestResult {
             let is_match = filter.matches(record, &decoded, checker.decoder());
             if is_match.map_err(|reason| undecoded = Some(reason)) == Ok(true) {
                 let violations = [Part::Key, Part::Value].map(|part| {
-                    let violation = (!query.is_download).then(|| checker.violation(record, part, &decoded[part as usize]))?;
+                    let violation = checker.violation(record, part, &decoded[part as usize]);
                     violation.map_err(|reason| _ = undecoded.get_or_insert(reason)).ok()?
                 });
                 search.add(Found {
@@ -107,15 +113,71 @@ pub(super) async fn find(caller: Caller, body: RequestBody) -> RestResult {
         }
         scan.give_up(&search.take_satisfied());
     }
-    let (page, left) = search.finish(scan.left());
+    let (mut page, left) = search.finish(scan.left());
     let span = next_span(span, scan.left().is_empty(), page.len() == query.count, began.elapsed());
+    // The next scan needs its permits.
+    drop(scan);
+    let mut held_back = Vec::new();
+    if query.uncommitted {
+        Box::pin(mark_uncommitted(&caller, &topic, &mut page)).await?;
+    } else if query.left.is_none() {
+        held_back = Box::pin(with_open_transaction(&caller, &topic)).await?;
+    }
     Ok(json(&json!({
+        "held_back": held_back, "hints": filter.hints(),
         "messages": page.iter().map(shown).collect::<Value>(),
         "searched": searched, "left": as_rows(&left), "span": span, "offline": offline, "undecoded": undecoded,
     })))
 }
 
+/// Reads the page's offsets again, as a `read_committed` consumer.
+async fn mark_uncommitted(caller: &Caller, topic: &Topic, page: &mut [Found<Preview>]) -> Result<(), RestError> {
+    let (admin, isolation) = (caller.clients().admin().await?, IsolationLevel::ReadCommitted);
+    let mut stretches = Stretches::new();
+    for (tp, stable) in offsets(&admin, &with_leader(topic), at::LATEST, isolation).await? {
+        let own = page.iter().filter(|found| found.partition == tp.partition && found.offset < stable);
+        let own = BTreeSet::from_iter(own.map(|found| found.offset));
+        stretches.extend(own.first().zip(own.last()).map(|(first, last)| (tp.partition, *first..last + 1)));
+    }
+    let mut unseen = BTreeSet::from_iter(page.iter().map(|found| (found.partition, found.offset)));
+    let mut scan = TimedScan::begin(caller, topic, stretches, isolation, Extent::All, CLUSTER_WAIT_MAX).await?;
+    while let Some(records) = scan.next().await? {
+        for record in records {
+            unseen.remove(&(record.partition, record.offset));
+        }
+    }
+    if !scan.left().is_empty() {
+        return Err(RestError::unavailable("The brokers send no messages. Try again later."));
+    }
+    for found in page {
+        found.shown.is_uncommitted = unseen.contains(&(found.partition, found.offset));
+    }
+    Ok(())
+}
+
+/// The partitions whose last records an open transaction holds back.
+async fn with_open_transaction(caller: &Caller, topic: &Topic) -> Result<Vec<i32>, RestError> {
+    let (admin, led) = (caller.clients().admin().await?, with_leader(topic));
+    let ends = offsets(&admin, &led, at::LATEST, IsolationLevel::ReadUncommitted).await?;
+    let stable = offsets(&admin, &led, at::LATEST, IsolationLevel::ReadCommitted).await?;
+    let held = ends.iter().filter(|(tp, end)| stable.get(*tp).is_some_and(|stable| stable < *end));
+    Ok(held.map(|(tp, _)| tp.partition).collect())
+}
+
 impl Query {
+    /// Producers choose timestamps, so a record between the right offsets may have any.
+    fn covers(&self, time_ms: i64) -> bool {
+        self.time_ms.is_none_or(|from| time_ms >= from) && self.until_ms.is_none_or(|until| time_ms < until)
+    }
+
+    pub(super) fn bounds(&self) -> Bounds {
+        Bounds {
+            from: self.time_ms.map(Bound::Time).or(self.offset.map(Bound::Offset)),
+            until: self.until_ms.map(Bound::Time),
+            follows: false,
+        }
+    }
+
     pub(super) fn filter(&self) -> Result<Filter, RestError> {
         Filter::new(self.key.as_deref(), self.text.as_deref(), self.fields.as_deref()).map_err(RestError::unprocessable)
     }
@@ -124,6 +186,9 @@ impl Query {
     pub(super) async fn locate(&self, caller: &Caller) -> Result<(Topic, Stretches, Vec<i32>), RestError> {
         if self.time_ms.is_some_and(|time| time < 0) {
             return Err(RestError::unprocessable("The time must not be before 1970."));
+        }
+        if self.time_ms.zip(self.until_ms).is_some_and(|(from, until)| from >= until) {
+            return Err(RestError::unprocessable("The end must be after the start."));
         }
         let admin = caller.clients().admin().await?;
         let mut topic = describe(&admin, &self.topic).await?;
@@ -139,9 +204,9 @@ impl Query {
     }
 
     pub(super) fn isolation(&self) -> IsolationLevel {
-        match self.committed_only {
-            true => IsolationLevel::ReadCommitted,
-            false => IsolationLevel::ReadUncommitted,
+        match self.uncommitted {
+            true => IsolationLevel::ReadUncommitted,
+            false => IsolationLevel::ReadCommitted,
         }
     }
 }
@@ -196,6 +261,21 @@ pub(super) struct Wanted {
     part: Part,
     bytes_max: Option<usize>,
     format: Option<Format>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Place {
+    topic: String,
+    partition: i32,
+    offset: i64,
+}
+
+/// The headers of one message, which the list leaves out.
+pub(super) async fn headers(caller: Caller, Parameters(place): Parameters<Place>) -> RestResult {
+    let record = read_one(&caller, &place.topic, place.partition, place.offset).await?;
+    Ok(json(
+        &json!({"headers": preview::headers(&record), "header_count": record.headers.len()}),
+    ))
 }
 
 /// A key or a value as it is stored, or with a `format` as JSON.

@@ -1,9 +1,9 @@
-//! What the console's list shows of a message: the beginnings of its key, value and headers.
+//! What the console shows of a message: the beginnings of its key and value, and once it is opened its headers.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dohle_client::ConsumerRecord;
-use dohle_records::decoding::{Decoded, Part, Source};
+use dohle_records::decoding::{Decoded, Part};
 use serde_json::{Value, json};
 
 use super::search::Found;
@@ -13,15 +13,15 @@ use crate::limits::{CONSOLE_HEADERS_BYTES_MAX, CONSOLE_HEADERS_MAX, CONSOLE_PREV
 pub(super) struct Preview {
     key: Option<Data>,
     value: Option<Data>,
-    headers: Vec<[Option<Beginning>; 2]>,
-    header_count: usize,
+    /// Its transaction was aborted, or it follows the start of an open one.
+    pub(super) is_uncommitted: bool,
 }
 
 /// A key or a value.
 struct Data {
     stored: Beginning,
     /// The JSON, and what it was decoded from.
-    decoded: Option<(Source, Beginning)>,
+    decoded: Option<(String, Beginning)>,
     problem: Option<String>,
     /// The problem lies with the record, not with the registry or a limit.
     is_invalid: bool,
@@ -38,18 +38,10 @@ impl Preview {
     /// `violations`: how the key and the value violate their JSON Schemas.
     pub(super) fn of(record: &ConsumerRecord, [key, value]: [Decoded; 2], violations: [Option<String>; 2]) -> Preview {
         let [key_violation, value_violation] = violations;
-        let headers = record.headers.iter().take(CONSOLE_HEADERS_MAX);
-        let mut retained = 0;
-        let headers = headers.map(|header| [Some(Beginning::of(&header.key)), header.value.as_deref().map(Beginning::of)]);
-        let headers = headers.take_while(|parts| {
-            retained += parts.iter().flatten().map(|part| part.bytes.len()).sum::<usize>();
-            retained <= CONSOLE_HEADERS_BYTES_MAX
-        });
         Preview {
             key: Data::of(record, Part::Key, key, key_violation),
             value: Data::of(record, Part::Value, value, value_violation),
-            headers: headers.collect(),
-            header_count: record.headers.len(),
+            is_uncommitted: false,
         }
     }
 }
@@ -63,10 +55,13 @@ impl Data {
             .map(|(id, _)| id.to_string());
         let (decoded, problem) = match decoded {
             Decoded::Raw => (None, None),
-            Decoded::Json { source, text, .. } => (Some((source, Beginning::of(text.as_bytes()))), violation),
+            Decoded::Json { source, text, message, .. } => {
+                let format = message.map_or_else(|| source.to_string(), |message| format!("{source}, {message}"));
+                (Some((format, Beginning::of(text.as_bytes(), CONSOLE_PREVIEW_BYTES))), violation)
+            }
             Decoded::Invalid(reason) | Decoded::OverLimit(reason) | Decoded::Unavailable(reason) => (None, Some(reason)),
         };
-        let stored = Beginning::of(part.of(record)?);
+        let stored = Beginning::of(part.of(record)?, CONSOLE_PREVIEW_BYTES);
         Some(Data {
             stored,
             decoded,
@@ -78,9 +73,9 @@ impl Data {
 
     fn to_json(&self) -> Value {
         let mut shown = self.stored.to_json();
-        if let Some((source, text)) = &self.decoded {
+        if let Some((format, text)) = &self.decoded {
             shown["decoded"] = text.to_json();
-            shown["decoded"]["format"] = json!(source.to_string());
+            shown["decoded"]["format"] = json!(format);
         }
         if let Some(problem) = &self.problem {
             shown["problem"] = json!(problem);
@@ -94,9 +89,9 @@ impl Data {
 }
 
 impl Beginning {
-    fn of(bytes: &[u8]) -> Beginning {
+    fn of(bytes: &[u8], bytes_max: usize) -> Beginning {
         Beginning {
-            bytes: bytes[..bytes.len().min(CONSOLE_PREVIEW_BYTES)].to_vec(),
+            bytes: bytes[..bytes.len().min(bytes_max)].to_vec(),
             size: bytes.len(),
         }
     }
@@ -108,10 +103,28 @@ impl Beginning {
 
 pub(super) fn shown(found: &Found<Preview>) -> Value {
     let preview = &found.shown;
-    let header = |parts: &[Option<Beginning>; 2]| json!(parts.each_ref().map(|part| part.as_ref().map(Beginning::to_json)));
     json!({
         "partition": found.partition, "offset": found.offset, "time_ms": found.time_ms,
         "key": preview.key.as_ref().map(Data::to_json), "value": preview.value.as_ref().map(Data::to_json),
-        "headers": preview.headers.iter().map(header).collect::<Value>(), "header_count": preview.header_count,
+        "is_uncommitted": preview.is_uncommitted,
     })
+}
+
+/// Pairs of a name and a value, as far as the limits allow.
+pub(super) fn headers(record: &ConsumerRecord) -> Value {
+    let mut room = CONSOLE_HEADERS_BYTES_MAX;
+    let mut shown = Vec::new();
+    for header in record.headers.iter().take(CONSOLE_HEADERS_MAX) {
+        if room == 0 {
+            break;
+        }
+        let mut part = |bytes: &[u8]| {
+            let beginning = Beginning::of(bytes, room);
+            room -= beginning.bytes.len();
+            beginning.to_json()
+        };
+        let name = part(&header.key);
+        shown.push(json!([name, header.value.as_deref().map(part)]));
+    }
+    shown.into()
 }

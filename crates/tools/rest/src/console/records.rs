@@ -3,6 +3,7 @@
 use dohle_client::config::IsolationLevel;
 use dohle_client::{ConsumerRecord, ProducerRecord, TopicPartition};
 use dohle_records::decoding::{Decoded, Format, Part};
+use dohle_records::import::older_keys;
 use dohle_records::scan::Stretches;
 use dohle_records::subjects;
 use dohle_records::tombstones::Tombstones;
@@ -95,9 +96,11 @@ struct Place {
     topic: String,
     partition: i32,
     offset: i64,
+    /// The key as it was typed, if a schema has encoded it.
+    key_json: Option<String>,
 }
 
-/// Copies a tombstone to the other partitions that have its key, and responds with what it has found.
+/// Copies a tombstone to wherever the topic has its key in any version of its schema, and responds with what it has found.
 pub(super) async fn spread(caller: Caller, body: RequestBody) -> RestResult {
     let place: Place = body.parse()?;
     let record = read_one(&caller, &place.topic, place.partition, place.offset).await?;
@@ -107,6 +110,10 @@ pub(super) async fn spread(caller: Caller, body: RequestBody) -> RestResult {
     let topic = describe(&caller.clients().admin().await?, &place.topic).await?;
     let all = Stretches::from_iter(topic.partitions.iter().map(|partition| (partition.index, 0..i64::MAX)));
     let (origin, _permits) = admit(&caller, &topic, &all, IsolationLevel::ReadUncommitted, Extent::All).await?;
+    let other_keys = match &place.key_json {
+        Some(key) => Box::pin(older_keys(topic.name.clone(), caller.proxy.registry_for(&caller), key)).await,
+        None => Ok(Vec::new()),
+    };
     let mut tombstones = Tombstones::new(origin);
     let tombstone = ProducerRecord {
         partition: Some(record.partition),
@@ -114,7 +121,7 @@ pub(super) async fn spread(caller: Caller, body: RequestBody) -> RestResult {
         headers: record.headers,
         ..ProducerRecord::new(topic.name, record.key, None)
     };
-    tombstones.add(tombstone, Vec::new());
+    tombstones.add(tombstone, other_keys.map_err(RestError::unavailable)?);
     let producer = caller.clients().producer().await?;
     let spread = tombstones.spread(producer).await;
     Ok(json(&spread.map_err(|error| RestError::unavailable(error.to_string()))?))

@@ -1,6 +1,7 @@
 //! One step of a search through several partitions: which matches make the page, and what is left for the next step.
 //!
-//! No match is lost or given twice: whatever does not fit into the page stays in the stretches that are left.
+//! No match is lost or given twice: whatever does not fit into the page stays in the stretches that are left. So does a match
+//! that one of another partition may still have to come before, so that the pages are in the order of time.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -30,6 +31,8 @@ pub(super) struct Search<T> {
     newly_dropped: Vec<i32>,
     /// The latest time in a full page. Looking for the oldest, only earlier matches can still get into it.
     cutoff_ms: Option<i64>,
+    /// By partition, the time that the step has got to: of all records read, the one furthest in the search's direction.
+    reached_ms: BTreeMap<i32, i64>,
 }
 
 impl<T> Search<T> {
@@ -51,11 +54,19 @@ impl<T> Search<T> {
             dropped: BTreeMap::new(),
             newly_dropped: Vec::new(),
             cutoff_ms: None,
+            reached_ms: BTreeMap::new(),
         }
     }
 
     pub(super) fn step(&self) -> &Stretches {
         &self.step
+    }
+
+    /// Call it for each record, whether it matches or not.
+    pub(super) fn pass(&mut self, partition: i32, time_ms: i64) {
+        let further = if self.newest_first { i64::min } else { i64::max };
+        let reached_ms = self.reached_ms.entry(partition).or_insert(time_ms);
+        *reached_ms = further(*reached_ms, time_ms);
     }
 
     /// Matches come in order within each partition. A few pages of them are held at most.
@@ -69,7 +80,7 @@ impl<T> Search<T> {
         self.found.entry(found.partition).or_default().push_back(found);
         self.count += 1;
         if self.count >= 4 * self.page {
-            let page = self.take_page();
+            let page = self.take_page(None);
             self.cutoff_ms = page.iter().map(|found| found.time_ms).max();
             for record in page {
                 let of_partition = self.found.entry(record.partition).or_default();
@@ -105,7 +116,7 @@ impl<T> Search<T> {
             // Newer matches may follow these.
             self.found.retain(|index, _| !unread.contains_key(index));
         }
-        let page = self.take_page();
+        let page = self.take_page(self.horizon_ms(unread));
         for (index, stretch) in &mut self.all {
             let dropped = self.dropped.get(index).copied();
             if !self.newest_first {
@@ -118,13 +129,28 @@ impl<T> Search<T> {
         (page, self.all)
     }
 
-    /// Merges the partitions by time, and drops the rest.
-    fn take_page(&mut self) -> Vec<Found<T>> {
+    /// The time up to which all partitions have been searched; `None` if no partition limits it.
+    fn horizon_ms(&self, unread: &Stretches) -> Option<i64> {
+        let reached_ms = |index: &i32| self.reached_ms.get(index).copied();
+        if !self.newest_first {
+            return unread.keys().filter_map(reached_ms).min();
+        }
+        let limits = self.step.iter().filter_map(|(index, step)| match unread.contains_key(index) {
+            true => Some(i64::MAX),
+            false => (step.start > self.all[index].start).then(|| reached_ms(index).unwrap_or(i64::MAX)),
+        });
+        limits.max()
+    }
+
+    /// Merges the partitions by time as far as the horizon, and drops the rest.
+    fn take_page(&mut self, horizon_ms: Option<i64>) -> Vec<Found<T>> {
         let newest_first = self.newest_first;
+        let is_within = |found: &Found<T>| horizon_ms.is_none_or(|ms| if newest_first { found.time_ms >= ms } else { found.time_ms <= ms });
         let pop = |found: &mut VecDeque<Found<T>>| if newest_first { found.pop_back() } else { found.pop_front() };
         let mut page = Vec::new();
         while page.len() < self.page {
-            let lists = self.found.values_mut().filter(|found| !found.is_empty());
+            let lists = self.found.values_mut();
+            let lists = lists.filter(|found| if newest_first { found.back() } else { found.front() }.is_some_and(is_within));
             let first = if newest_first {
                 lists.max_by_key(|found| found.back().map(|next| next.time_ms))
             } else {
@@ -150,26 +176,34 @@ mod tests {
 
     use super::*;
 
-    /// For each offset of each partition the time of its record, if that matches.
-    type Logs = Vec<Vec<Option<i64>>>;
+    /// For each offset of each partition the time of its record, and whether that matches.
+    type Logs = Vec<Vec<(i64, bool)>>;
 
     /// All pages, where a step has time for `attempts` offsets. As in the console, a step that runs out of time is followed by a shorter one.
     fn pages(logs: &Logs, newest_first: bool, mut span: i64, page: usize, attempts: usize) -> Vec<(i32, i64)> {
         let mut left: Stretches = (0..).zip(logs).map(|(index, log)| (index, 0..log.len() as i64)).collect();
         let mut all = Vec::new();
-        let mut steps = 0..1000;
+        let mut steps = 0..10_000;
         while !left.is_empty() {
             steps.next().expect("the search ends");
             let mut search = Search::new(left, newest_first, span, page);
             let mut unread = search.step().clone();
-            for _ in 0..attempts {
+            for attempt in 0..attempts {
                 let satisfied = search.take_satisfied();
                 unread.retain(|index, stretch| !stretch.is_empty() && !satisfied.contains(index));
-                let Some((&partition, stretch)) = unread.iter_mut().next() else {
+                // As in a scan, each partition is heard before the time is up.
+                let turn = if attempt < logs.len() {
+                    unread.keys().position(|index| *index >= attempt as i32)
+                } else {
+                    None
+                };
+                let Some((&partition, stretch)) = unread.iter_mut().nth(turn.unwrap_or(0)) else {
                     break;
                 };
                 let offset = stretch.next().unwrap();
-                if let Some(time_ms) = logs[partition as usize][offset as usize] {
+                let (time_ms, is_match) = logs[partition as usize][offset as usize];
+                search.pass(partition, time_ms);
+                if is_match {
                     search.add(Found {
                         partition,
                         offset,
@@ -194,12 +228,12 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
         #[test]
         fn every_match_comes_once_and_in_the_order_of_its_partition(
-            logs in prop::collection::vec(prop::collection::vec(prop::option::of(0..20i64), 0..40), 1..5),
+            logs in prop::collection::vec(prop::collection::vec((0..20i64, any::<bool>()), 0..40), 1..5),
             newest_first: bool, span in 1..30usize, page in 1..6usize, attempts in 4..80usize,
         ) {
             let found = pages(&logs, newest_first, span as i64, page, attempts);
             for (index, log) in (0..).zip(&logs) {
-                let mut expected: Vec<i64> = (0..).zip(log).filter_map(|(offset, time)| time.map(|_| offset)).collect();
+                let mut expected: Vec<i64> = (0..).zip(log).filter_map(|(offset, (_, is_match))| is_match.then_some(offset)).collect();
                 if newest_first {
                     expected.reverse();
                 }
@@ -207,11 +241,25 @@ mod tests {
                 prop_assert_eq!(of_partition, expected);
             }
         }
+
+        #[test]
+        fn all_pages_together_are_in_the_order_of_time(
+            mut logs in prop::collection::vec(prop::collection::vec((0..200i64, prop::bool::weighted(0.3)), 0..40), 1..5),
+            newest_first: bool, span in 1..30i64, page in 1..6usize, attempts in 4..80usize,
+        ) {
+            logs.iter_mut().for_each(|log| log.sort_by_key(|(time_ms, _)| *time_ms));
+            let found = pages(&logs, newest_first, span, page, attempts);
+            let mut times = Vec::from_iter(found.iter().map(|&(partition, offset)| logs[partition as usize][offset as usize].0));
+            if newest_first {
+                times.reverse();
+            }
+            prop_assert!(times.is_sorted(), "{:?}", times);
+        }
     }
 
     #[test]
     fn partitions_are_merged_by_time() {
-        let logs = vec![vec![Some(1), Some(4), Some(5)], vec![Some(2), Some(3), Some(6)]];
+        let logs = Vec::from([[1, 4, 5], [2, 3, 6]].map(|times| Vec::from(times.map(|time_ms| (time_ms, true)))));
         let mut oldest_first = vec![(0, 0), (1, 0), (1, 1), (0, 1), (0, 2), (1, 2)];
         assert_eq!(pages(&logs, false, 2, 2, 100), oldest_first);
         oldest_first.reverse();

@@ -132,7 +132,7 @@ pub(super) async fn encode(caller: Caller, body: RequestBody) -> RestResult {
         .schema_to_write(SchemaId::Id(id), &subject)
         .await
         .map_err(|error| refusal(&error))?;
-    let payload = bulk::run(text.len(), || schema.encode(&text, JsonStyle::Plain, message.as_deref()));
+    let payload = bulk::run(text.len(), || schema.encode(&text, JsonStyle::Exact, message.as_deref()));
     let payload = payload.map_err(|error| RestError::unprocessable(format!("This does not match {subject}: {error}")))?;
     Ok(json(&STANDARD.encode(framing::frame(id, &payload))))
 }
