@@ -31,6 +31,8 @@ pub const STATIC_CONFIGS: u32 = 20_002;
 pub const SYNCED_REPLICAS: u32 = 20_003;
 /// In a BrokerHeartbeat request: the fenced brokers (int32 each) with which the sender shares no log that it has not synced since.
 pub const SYNCED_FOR_BROKERS: u32 = 20_042;
+/// In a BrokerHeartbeat request: the changes of the sender's superseded logs.
+pub const SUPERSEDED_LOGS: u32 = 20_043;
 /// In an AlterPartition request: the proposed log start offsets.
 pub const LOG_STARTS: u32 = 20_032;
 /// In a partition of an AlterPartition request: the next leader (int32), which ends a hand-over.

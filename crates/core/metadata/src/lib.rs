@@ -15,4 +15,5 @@ pub mod limits;
 pub mod membership;
 pub mod mutant;
 pub mod record;
+pub mod superseded_logs;
 pub mod topic_name;

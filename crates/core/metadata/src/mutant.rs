@@ -22,6 +22,8 @@ pub enum Mutant {
     OutdatedLogTrusted,
     /// A second start makes an older copy of a log directory look up to date.
     OldCopyForgotten,
+    /// A broker does not report the log that it leaves in a failed directory.
+    SupersededLogTrusted,
     /// A leader stops before it has released the ELR.
     StopsBeforeRelease,
 }

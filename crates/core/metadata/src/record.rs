@@ -34,7 +34,8 @@ pub use quota::{ClientQuotaRecord, QuotaEntityPart};
 pub use scram::{RemoveScramCredentialRecord, ScramCredentialRecord};
 pub use tier::{TierOwnerRecord, TierPointerRecord, TierRemovalRecord};
 pub use topic::{
-    LastInSyncReplica, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
+    LastInSyncReplica, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
+    SupersededReplicaLog, TopicRecord,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -10,6 +10,7 @@ mod outdated;
 mod rebuild;
 mod reopening;
 mod startup_warnings;
+mod superseded;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +22,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use dohle_metadata::superseded_logs::SupersededLogs;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{Offset, PartitionIndex, TopicId};
 use dohle_quorum::MetadataVersion;
@@ -114,6 +116,7 @@ pub struct ReplicaTable {
     /// Duplicate logs of partitions that already have a log in `found`.
     copies: Mutex<Vec<LogOnDisk>>,
     moves: Moves,
+    superseded: Mutex<SupersededLogs>,
     /// Open logs that `created-logs` does not name yet.
     unrecorded: Mutex<Vec<Arc<LocalReplica>>>,
     /// Whether the start has read the directories' broker epochs. It holds the lock until it has stored the new one.
@@ -162,6 +165,7 @@ impl ReplicaTable {
             successors: Successors::default(),
             copies: Mutex::default(),
             moves: Moves::default(),
+            superseded: Mutex::default(),
             unrecorded: Mutex::default(),
             has_read_epochs: Mutex::default(),
             topics: ShardedLock::default(),
@@ -278,7 +282,10 @@ impl ReplicaTable {
                     let due = Instant::now() + delete_delay;
                     self.services.schedule.add(due, Task::RemoveLog(directory, dir, None));
                 }
-                Err(error) => tracing::warn!(dir = %log.dir.display(), %error, "cannot mark a log for deletion"),
+                Err(error) => {
+                    tracing::warn!(dir = %log.dir.display(), %error, "cannot mark a log for deletion");
+                    self.supersede(&log.identity, &directory);
+                }
             }
         }
         self.claim_directories(&version.image);
@@ -400,6 +407,7 @@ impl ReplicaTable {
         for replica in removed.replicas() {
             self.delete(replica, ErrorCode::UnknownTopicOrPartition);
         }
+        self.superseded.lock().remove_topic(id);
     }
 
     /// Removes partitions that were reassigned to other brokers. Their logs are deleted like those of a deleted topic. Blocks.
@@ -434,6 +442,9 @@ impl ReplicaTable {
         let deleted = replica.delete(reason);
         // Read the directory only after the deletion, which ends any move.
         let directory = replica.directory();
+        if deleted.is_err() {
+            self.supersede_in((replica.topic_id, replica.partition), &directory);
+        }
         match deleted {
             Ok(dir) => {
                 directory.deleting.lock().insert(dir.clone(), bytes);
@@ -619,7 +630,8 @@ impl ReplicaTable {
             );
             if created.is_err() && directory.is_abandoned() {
                 // The disk has hung, so retry in another directory.
-                return self.open(assignment, partition, assigned, at_start);
+                let retried = self.open(assignment, partition, assigned, at_start);
+                return retried.inspect(|_| self.supersede_in((assignment.id, partition), &directory));
             }
             let replica = created.inspect_err(|_| self.discard_log(dir, directory, Duration::ZERO))?;
             if at_start {
@@ -698,6 +710,7 @@ impl ReplicaTable {
             }
             return Err(OpenFailure::permanent(format!("{} exists and is not a log", dir.display())));
         }
+        self.check_superseded((assignment.id, partition), &directory)?;
         Ok((dir, directory))
     }
 

@@ -311,12 +311,14 @@ impl Task {
             } => return self.beat(want_fence, want_shut_down, within_ms).await,
             Effect::Wait { ms } if is_leaving => tokio::time::sleep(duration(ms)).await,
             Effect::Wait { ms } => self.wait(duration(ms), is_ready).await,
-            // A single-node broker sends a heartbeat only to request a leader epoch bump, or to report log ends.
+            // A single-node broker sends a heartbeat only to request a leader epoch bump, or to report its logs.
             Effect::Idle if is_ready && self.node.services.replica_reports.needs_epoch_bump() => {
                 return self.beat(false, false, None).await;
             }
             Effect::Idle => {
-                if is_ready && self.node.services.replica_reports.has_recovering_partitions() && !self.beat(false, false, None).await {
+                let is_recovering = self.node.services.replica_reports.has_recovering_partitions();
+                let has_reports = is_recovering || self.node.replicas.has_unreported_superseded_logs();
+                if is_ready && has_reports && !self.beat(false, false, None).await {
                     return false;
                 }
                 self.rest(is_ready).await;
@@ -505,6 +507,7 @@ impl Task {
             None => request.with_late_replica_reports(),
         };
         let mut request = request
+            .and_then(|request| request.with_superseded_logs(reports.superseded))
             .and_then(|request| request.with_synced_for(&reports.synced_for).with_synced_replicas(reports.synced))
             .map_err(|error| Refusal::new(ErrorCode::UnknownServerError, error.to_string()))?;
         let tag = match node.config.roles.controller {

@@ -214,7 +214,7 @@ fn begin_rebuilds(node: &ReplicaNode, image: &ClusterImage) {
             && reliance(image, partition, me, false) == Reliance::Spare
         {
             let assignment = Assignments::new(image, &node.config).of_partitions(topic, std::iter::once((index, partition)));
-            node.replicas.rebuild(&assignment, path);
+            node.replicas.rebuild(image, &assignment, path);
         }
     }
 }

@@ -250,6 +250,50 @@ impl BrokerHeartbeatRequest {
     }
 }
 
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(versions = "0", flexible = "0+")]
+pub struct SupersededLogReports {
+    pub logs: Vec<SupersededLogReport>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A log that the broker has given up, but could not delete. The broker repeats it until the metadata agree. Since 0.8.0.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct SupersededLogReport {
+    pub topic_id: Uuid,
+    pub partition_index: i32,
+    pub directory_id: Uuid,
+    /// False withdraws an earlier report, because the directory is to hold the replica's log again.
+    pub is_superseded: bool,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+impl BrokerHeartbeatRequest {
+    /// Attaches the reports, if there are any.
+    pub fn with_superseded_logs(mut self, logs: Vec<SupersededLogReport>) -> Result<BrokerHeartbeatRequest, EncodeError> {
+        if !logs.is_empty() {
+            let reports = SupersededLogReports {
+                logs,
+                ..SupersededLogReports::default()
+            };
+            let mut encoder = Encoder::new();
+            reports.encode(&mut encoder, 0)?;
+            self.unknown_tagged_fields
+                .push(private_tags::SUPERSEDED_LOGS, encoder.finish().to_bytes());
+        }
+        Ok(self)
+    }
+
+    pub fn superseded_logs(&self) -> Result<Vec<SupersededLogReport>, DecodeError> {
+        let mut fields = self.unknown_tagged_fields.iter();
+        let Some((_, content)) = fields.find(|(tag, _)| *tag == private_tags::SUPERSEDED_LOGS) else {
+            return Ok(Vec::new());
+        };
+        Ok(SupersededLogReports::decode(&mut Decoder::new(content.clone()), 0)?.logs)
+    }
+}
+
 impl Request for BrokerHeartbeatRequest {
     const KEY: ApiKey = ApiKey::BrokerHeartbeat;
     type Response = BrokerHeartbeatResponse;
@@ -299,5 +343,9 @@ mod tests {
             .unknown_tagged_fields
             .push(private_tags::SYNCED_REPLICAS, vec![0xff; 5].into());
         assert!(forged.synced_replicas().is_err());
+        forged
+            .unknown_tagged_fields
+            .push(private_tags::SUPERSEDED_LOGS, vec![0xff; 5].into());
+        assert!(forged.superseded_logs().is_err());
     }
 }

@@ -208,6 +208,7 @@ impl Controller {
         let invalid = |error| Refusal::new(ErrorCode::InvalidRequest, format!("invalid replica reports: {error}"));
         let reports = request.replica_reports().map_err(invalid)?;
         let synced = request.synced_replicas().map_err(invalid)?;
+        self.on_superseded_logs(draft, &broker, &request.superseded_logs().map_err(invalid)?);
         state.pending_removals.on_heartbeat(id, synced.unwrap_or_default());
         state.on_heartbeat(id, request.current_metadata_offset);
         let broker_file = StaticConfigs::read(&request.unknown_tagged_fields);

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::observations::Observations;
 use crate::image::ClusterImage;
 use crate::image::balancer::PartitionKey;
-use crate::image::last_in_sync::{self, LastInSync};
+use crate::image::last_in_sync::{self, LastInSync, SupersededLog};
 use crate::image::topics::{PartitionImage, raw_ids};
 use crate::mutant::{Mutant, mutant_is};
 use crate::record::{NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, PartitionChangeRecord};
@@ -60,6 +60,8 @@ pub(super) enum Cause {
     NewMinimum,
     /// The broker starts a new log, which must not pass for the one that was in sync.
     Rebuild(BrokerId),
+    /// A broker reports whether its log in a directory is superseded.
+    Superseded(SupersededLog, bool),
     /// The broker has a directory again without which its log was missing. The log is now in this directory, or still missing.
     VolumeReturned(BrokerId, Option<Uuid>),
     /// The cluster has reached the level at which leaders release the ELR.
@@ -168,6 +170,9 @@ impl PartitionChange<'_> {
         match self.cause {
             Cause::Release | Cause::NewMinimum => self.update_eligible(self.cause == Cause::Release),
             Cause::Rebuild(_) | Cause::VolumeReturned(..) => {}
+            Cause::Superseded(log, is_superseded) if is_superseded == self.before.superseded_logs.contains(&log) => {}
+            Cause::Superseded(log, true) => self.after.superseded_logs.push(log),
+            Cause::Superseded(log, false) => self.after.superseded_logs.retain(|known| *known != log),
             Cause::Upgrade => {
                 let others = self.before.replicas.iter().filter(|id| !self.before.was_in_sync(**id));
                 self.after.last_known_elr.extend(others);
@@ -175,6 +180,7 @@ impl PartitionChange<'_> {
             _ => self = self.elected(),
         }
         self.update_last_in_sync();
+        self.expire_superseded_logs();
         self.assert_consistent();
         difference(self.key.0, self.key.1, self.before, &self.after)
     }
@@ -403,6 +409,7 @@ impl PartitionChange<'_> {
     fn update_last_in_sync(&mut self) {
         let (image, observations) = (self.rules.image, self.rules.observations);
         let may_be_hidden = |id| observations.condition(id, self.key) == Some(Condition::Missing) && image.features().leaders_release_elr();
+        let superseded = &self.after.superseded_logs;
         let entry = |&broker: &BrokerId| {
             let known = match self.was_complete(broker) {
                 true => LastInSync {
@@ -415,15 +422,30 @@ impl PartitionChange<'_> {
             };
             match self.cause {
                 _ if self.after.isr.contains(&broker) => Some(known),
-                Cause::Loss(id) if id == broker && may_be_hidden(id) => known.without_log(image.broker(id)?),
+                Cause::Loss(id) if id == broker && may_be_hidden(id) => known.without_log(image.broker(id)?, superseded),
                 Cause::Loss(id) | Cause::Rebuild(id) if id == broker => None,
-                Cause::VolumeReturned(id, directory) if id == broker => known.with_log_in(image.broker(id)?, directory),
+                Cause::VolumeReturned(id, directory) if id == broker => known.with_log_in(image.broker(id)?, superseded, directory),
                 _ => Some(known),
             }
         };
         let mut entries = Vec::from_iter(self.after.last_known_elr.iter().filter_map(entry));
         entries.sort_unstable_by_key(|known| known.broker);
         self.after.last_in_sync = entries;
+    }
+
+    /// Drops the superseded logs of broker epochs that no election can ask about any more. That alone is not worth a record.
+    fn expire_superseded_logs(&mut self) {
+        if self.after.superseded_logs.is_empty() || self.after == *self.before {
+            return;
+        }
+        let (image, last_in_sync) = (self.rules.image, &self.after.last_in_sync);
+        self.after.superseded_logs.retain(|log| {
+            let is_of_last_run = image.broker(log.broker).is_some_and(|it| it.unfenced_epoch <= log.broker_epoch);
+            is_of_last_run
+                || last_in_sync
+                    .iter()
+                    .any(|it| (it.broker, it.broker_epoch) == (log.broker, log.broker_epoch))
+        });
     }
 }
 
@@ -461,6 +483,8 @@ fn difference(topic: TopicId, index: PartitionIndex, before: &PartitionImage, af
             .filter(|id| after.last_in_sync_or_hidden(*id).is_none())
             .map(|id| id.0)
             .collect(),
+        superseded_logs: (before.superseded_logs != after.superseded_logs)
+            .then(|| after.superseded_logs.iter().map(|log| log.to_record()).collect()),
         leader_recovery_state: if before.recovering == after.recovering {
             NO_RECOVERY_CHANGE
         } else {

@@ -1,4 +1,4 @@
-//! Handles brokers' reports on their replicas: lost records, durable marks, and records of future epochs.
+//! Handles brokers' reports on their replicas: lost records, durable marks, superseded logs, and records of future epochs.
 //!
 //! A broker repeats a report until the metadata reflect it, so the controller need not store any.
 
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use dohle_protocol::id::{BrokerId, PartitionIndex, TopicId};
-use dohle_protocol::messages::broker_heartbeat::{CUT_SHORT, INTACT, ReplicaReport};
+use dohle_protocol::messages::broker_heartbeat::{CUT_SHORT, INTACT, ReplicaReport, SupersededLogReport};
 use dohle_replication::{Condition, Reliance};
 
 use super::Controller;
@@ -16,6 +16,7 @@ use super::state::ControllerState;
 use crate::image::ClusterImage;
 use crate::image::balancer::PartitionKey;
 use crate::image::brokers::BrokerImage;
+use crate::image::last_in_sync::SupersededLog;
 use crate::image::topics::PartitionImage;
 use crate::limits::LEADER_EPOCHS_PASSED_OVER_MAX;
 use crate::mutant::{Mutant, mutant_is};
@@ -78,6 +79,32 @@ impl Controller {
         if broker.is_active() && earlier.iter().any(is_opened) {
             self.elect(draft);
         }
+    }
+
+    /// Stores which logs the broker has given up in its present epoch.
+    pub(super) fn on_superseded_logs(&self, draft: &mut Draft, broker: &BrokerImage, reports: &[SupersededLogReport]) {
+        for report in reports {
+            let record = self.on_superseded_log(draft, broker, report);
+            draft.extend(record.map(Into::into));
+        }
+    }
+
+    fn on_superseded_log(&self, draft: &Draft, broker: &BrokerImage, report: &SupersededLogReport) -> Option<PartitionChangeRecord> {
+        let key = (TopicId(report.topic_id), PartitionIndex(report.partition_index));
+        let topic = draft.image().topic_by_id(key.0)?;
+        let partition = topic.partitions.get(&key.1)?;
+        // If this metadata change is at its record limit, the broker repeats the report later.
+        if draft.is_full() || !draft.image().features().leaders_release_elr() {
+            return None;
+        }
+        let log = SupersededLog::new(broker.id, broker.epoch, report.directory_id);
+        PartitionChange::new(
+            key,
+            partition,
+            self.rules(draft, &topic.name),
+            Cause::Superseded(log, report.is_superseded),
+        )
+        .record()
     }
 
     /// Notes whether a volume that returns has the log that was missing. Otherwise a partial copy could get there later, and pass for it.

@@ -1,13 +1,45 @@
 //! What the metadata know of the log with which a member of the last known ELR was in sync.
 //!
-//! A broker can return with another log than that one: an empty one on a bare mount point, or an older one on a volume that was not mounted
-//! for a while. Unclean recovery trusts only the log that was in sync.
+//! A broker can return with another log than that one: an empty one on a bare mount point, or an older one on a volume that had failed or
+//! was not mounted for a while. Unclean recovery trusts only the log that was in sync.
 
 use dohle_protocol::id::BrokerId;
 use uuid::Uuid;
 
 use super::brokers::BrokerImage;
-use crate::record::{LastInSyncReplica, PartitionChangeRecord};
+use super::directories::UNOPENED_DIRECTORY;
+use crate::record::{LastInSyncReplica, PartitionChangeRecord, SupersededReplicaLog};
+
+/// A log that a broker has [given up](crate::superseded_logs) in a failed directory. In that broker epoch, it is in sync only with another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SupersededLog {
+    pub broker: BrokerId,
+    pub broker_epoch: i64,
+    pub directory: Uuid,
+}
+
+impl SupersededLog {
+    pub(crate) fn new(broker: BrokerId, broker_epoch: i64, directory: Uuid) -> SupersededLog {
+        SupersededLog {
+            broker,
+            broker_epoch,
+            directory,
+        }
+    }
+
+    pub(super) fn from_record(record: &SupersededReplicaLog) -> SupersededLog {
+        SupersededLog::new(BrokerId(record.broker_id), record.broker_epoch, record.directory_id)
+    }
+
+    pub(crate) fn to_record(self) -> SupersededReplicaLog {
+        SupersededReplicaLog {
+            broker_id: self.broker.0,
+            broker_epoch: self.broker_epoch,
+            directory_id: self.directory,
+            ..SupersededReplicaLog::default()
+        }
+    }
+}
 
 /// A replica that had all committed records when its broker crashed, when it resigned for a longer log, or when it lost its log as the
 /// last ISR member.
@@ -24,21 +56,25 @@ pub struct LastInSync {
 }
 
 impl LastInSync {
+    /// Whether the broker had given up its log in this directory when it was in sync.
+    pub fn has_superseded(&self, logs: &[SupersededLog], directory: Uuid) -> bool {
+        logs.contains(&SupersededLog::new(self.broker, self.broker_epoch, directory))
+    }
+
     /// The entry once the log is in none of the broker's present directories. `None` if no absent one can have it.
-    pub(crate) fn without_log(mut self, broker: &BrokerImage) -> Option<LastInSync> {
+    pub(crate) fn without_log(mut self, broker: &BrokerImage, superseded: &[SupersededLog]) -> Option<LastInSync> {
         if self.hidden_in.is_empty() {
-            // Of several directories, one may have failed in that epoch, and still has a log that was then rebuilt in another.
-            let used = Vec::from_iter(broker.directories.used_in(self.broker_epoch));
-            self.hidden_in = if used.len() == 1 { used } else { Vec::new() };
+            let may_have_log = |id: &Uuid| *id != UNOPENED_DIRECTORY && !self.has_superseded(superseded, *id);
+            self.hidden_in = broker.directories.used_in(self.broker_epoch).filter(may_have_log).collect();
         }
         self.hidden_in.retain(|id| broker.directories.was_absent(*id, broker.epoch));
         (!self.hidden_in.is_empty()).then_some(self)
     }
 
     /// The entry once the broker has shown in which directory its log is, or that it has none.
-    pub(crate) fn with_log_in(mut self, broker: &BrokerImage, directory: Option<Uuid>) -> Option<LastInSync> {
+    pub(crate) fn with_log_in(mut self, broker: &BrokerImage, superseded: &[SupersededLog], directory: Option<Uuid>) -> Option<LastInSync> {
         if !directory.is_some_and(|id| self.hidden_in.contains(&id)) {
-            return self.without_log(broker);
+            return self.without_log(broker, superseded);
         }
         self.hidden_in.clear();
         Some(self)

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::ClusterImage;
 use super::balancer::PartitionKey;
 use super::brokers::{BrokerImage, BrokersImage};
-use super::last_in_sync::{self, LastInSync};
+use super::last_in_sync::{self, LastInSync, SupersededLog};
 use super::shared_map::SharedMap;
 use crate::limits::{DEFAULT_MIN_ISR, DEFAULT_REPLICATION_FACTOR};
 use crate::mutant::{Mutant, mutant_is};
@@ -62,6 +62,8 @@ pub struct PartitionImage {
     pub last_known_elr: Vec<BrokerId>,
     /// What is known of the logs of those that have reported no loss, and of the last ISR member.
     pub last_in_sync: Vec<LastInSync>,
+    /// The logs that present or former replicas have left in failed directories.
+    pub superseded_logs: Vec<SupersededLog>,
     /// Whether committed records may be missing, after an unclean election or a comparison of logs.
     pub recovering: bool,
     /// How many of the latest leader epochs are known to have begun with a clean election.
@@ -170,6 +172,7 @@ impl TopicsImage {
             elr: broker_ids(&record.eligible_leader_replicas),
             last_known_elr: broker_ids(&record.last_known_elr),
             last_in_sync: last_in_sync::from_records(&record.last_in_sync),
+            superseded_logs: record.superseded_logs.iter().map(SupersededLog::from_record).collect(),
             recovering: record.leader_recovery_state > 0,
             clean_epochs: record.clean_epochs,
         };
@@ -207,6 +210,9 @@ impl TopicsImage {
             }
         }
         last_in_sync::apply(&mut partition.last_in_sync, record);
+        if let Some(logs) = &record.superseded_logs {
+            partition.superseded_logs = logs.iter().map(SupersededLog::from_record).collect();
+        }
         if record.leader_recovery_state != NO_RECOVERY_CHANGE {
             partition.recovering = record.leader_recovery_state > 0;
         }
@@ -377,12 +383,21 @@ impl PartitionImage {
             .filter(|known| known.hidden_in.is_empty() || may_have_returned(known))
     }
 
-    /// Whether the broker's log is older than the one with which it was in sync: its directory was absent then, or is a copy from the
-    /// earlier broker epoch `stored_epoch`. A restored backup of a sole replica does not count, since there is no better log.
+    /// Whether the broker's log is older than the one with which it was in sync: it was superseded or its directory absent then, or it is a
+    /// copy from the earlier broker epoch `stored_epoch`. A restored backup of a sole replica does not count, since there is no better log.
     pub fn is_outdated_in(&self, broker: &BrokerImage, directory: Uuid, stored_epoch: i64) -> bool {
         let is_copy = |epoch: i64| self.replicas.len() > 1 && (0..epoch).contains(&stored_epoch);
         let in_sync = self.last_in_sync_of(broker.id).filter(|_| !mutant_is(Mutant::OutdatedLogTrusted));
-        in_sync.is_some_and(|it| is_copy(it.broker_epoch) || broker.directories.was_absent(directory, it.broker_epoch))
+        in_sync.is_some_and(|it| {
+            let was_absent = broker.directories.was_absent(directory, it.broker_epoch);
+            was_absent || is_copy(it.broker_epoch) || it.has_superseded(&self.superseded_logs, directory)
+        })
+    }
+
+    /// Whether the broker had given up its log in this directory when it was last in sync.
+    pub fn has_superseded_log_in(&self, broker: BrokerId, directory: Uuid) -> bool {
+        self.last_in_sync_or_hidden(broker)
+            .is_some_and(|known| known.has_superseded(&self.superseded_logs, directory))
     }
 
     /// Whether an election would take a log in this directory for the one with which the broker was last in sync.
@@ -453,6 +468,7 @@ impl PartitionImage {
             eligible_leader_replicas: raw_ids(&self.elr),
             last_known_elr: raw_ids(&self.last_known_elr),
             last_in_sync: last_in_sync::to_records(&self.last_in_sync),
+            superseded_logs: self.superseded_logs.iter().map(|log| log.to_record()).collect(),
             leader_recovery_state: self.recovering.into(),
             clean_epochs: self.clean_epochs,
             successor: self.successor.unwrap_or(BrokerId::NONE).0,

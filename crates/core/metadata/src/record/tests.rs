@@ -39,6 +39,7 @@ fn of_topics() -> Vec<MetadataRecord> {
             clean_epochs: 2,
             successor: -1,
             last_in_sync: Vec::new(),
+            superseded_logs: Vec::new(),
             unknown_tagged_fields: TaggedFields::default(),
         }
         .into(),

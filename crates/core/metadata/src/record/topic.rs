@@ -50,6 +50,9 @@ pub struct PartitionRecord {
     /// Written from level 7 of `dohle.metadata` on.
     #[field(versions = "1+", tag = 7)]
     pub last_in_sync: Vec<LastInSyncReplica>,
+    /// Since level 8.
+    #[field(versions = "1+", tag = 8)]
+    pub superseded_logs: Vec<SupersededReplicaLog>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -65,6 +68,16 @@ pub struct LastInSyncReplica {
     /// Since level 8.
     #[field(tag = 4)]
     pub hidden_in: Vec<Uuid>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// The stored form of [`crate::image::last_in_sync::SupersededLog`].
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct SupersededReplicaLog {
+    pub broker_id: i32,
+    pub broker_epoch: i64,
+    pub directory_id: Uuid,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -114,6 +127,9 @@ pub struct PartitionChangeRecord {
     /// The brokers whose entries in [`PartitionRecord::last_in_sync`] are removed.
     #[field(versions = "1+", tag = 10)]
     pub removed_last_in_sync: Vec<i32>,
+    /// The new superseded logs, or `None` if unchanged. Since level 8.
+    #[field(versions = "1+", tag = 11)]
+    pub superseded_logs: Option<Vec<SupersededReplicaLog>>,
     pub unknown_tagged_fields: TaggedFields,
 }
 

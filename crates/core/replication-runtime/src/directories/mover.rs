@@ -170,6 +170,13 @@ impl Mover {
             }
             return Some(Step::Wait);
         }
+        if !self
+            .broker
+            .replicas
+            .are_superseded_logs_stored((replica.topic_id, replica.partition))
+        {
+            return Some(Step::Wait);
+        }
         let has_space = Volume::of(future.directory.path()).is_none_or(Volume::has_space_for_moves);
         if !has_space || !future.directory.accepts_writes() {
             if !std::mem::replace(is_logged, true) {

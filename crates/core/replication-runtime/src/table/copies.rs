@@ -30,7 +30,8 @@ impl ReplicaTable {
         }
     }
 
-    /// Of two equal logs, the one in `found` stays. That must be the one in the directory that an election trusts.
+    /// Of two equal logs, the one in `found` stays. That must be the one in the directory that an election trusts. A superseded log is
+    /// set aside for it, even if uncommitted records make it the longer one.
     pub(super) fn prefer_trusted_copies(&self, image: &ClusterImage) {
         let Some(me) = image.broker(self.services.me) else { return };
         let is_trusted = |(log, directory): &LogOnDisk| {
@@ -38,13 +39,22 @@ impl ReplicaTable {
             let partition = topic.and_then(|topic| topic.partitions.get(&log.identity.partition));
             partition.is_some_and(|it| it.trusts_log_in(me, directory.id(), directory.broker_epoch()))
         };
-        let mut found = self.found.lock();
-        for copy in self.copies.lock().iter_mut().filter(|copy| is_trusted(copy)) {
-            let first = found.get_mut(&(Arc::clone(&copy.0.identity.topic), copy.0.identity.partition));
-            if let Some(first) = first.filter(|first| !is_trusted(first)) {
+        let is_superseded = |(log, directory): &LogOnDisk| {
+            let topic = image.topic(&log.identity.topic);
+            let partition = topic.and_then(|topic| topic.partitions.get(&log.identity.partition));
+            partition.is_some_and(|it| it.has_superseded_log_in(me.id, directory.id()))
+        };
+        let key = |(log, _): &LogOnDisk| (Arc::clone(&log.identity.topic), log.identity.partition);
+        let (mut found, mut copies) = (self.found.lock(), self.copies.lock());
+        for copy in copies.iter_mut().filter(|copy| is_trusted(copy)) {
+            if let Some(first) = found.get_mut(&key(copy)).filter(|first| !is_trusted(first)) {
                 std::mem::swap(first, copy);
             }
         }
+        copies.retain(|copy| {
+            let trusted = found.get(&key(copy)).filter(|first| is_trusted(first) && is_superseded(copy));
+            trusted.inspect(|first| self.set_duplicate_aside(first, copy)).is_none()
+        });
     }
 
     /// Fails while one of a partition's duplicate logs cannot be opened for a transient reason: it may be the better one.
@@ -101,32 +111,41 @@ impl ReplicaTable {
         if is_contained {
             state.log_start = state.log_start.max(dropped_start);
             best.0.high_watermark = best.0.high_watermark.max(rest.0.high_watermark);
+            self.delete_duplicate(assignment, &best, rest);
+        } else {
+            self.set_duplicate_aside(&best, &rest);
         }
-        self.discard_duplicate(assignment, &best, rest, is_contained);
         best
     }
 
-    fn discard_duplicate(&self, assignment: &TopicAssignment, best: &LogOnDisk, (rest, directory): LogOnDisk, is_contained: bool) {
+    fn delete_duplicate(&self, assignment: &TopicAssignment, best: &LogOnDisk, (rest, directory): LogOnDisk) {
         let (used, dir) = (best.0.dir.display(), rest.dir.display());
         directory.mark_checkpoints_stale();
-        let files = directory.files();
-        if is_contained {
-            match files.mark_deleted(&rest.dir) {
-                Ok(removed) => {
-                    tracing::info!("deleting the duplicate log {dir}: all its records are in {used}");
-                    let due = Instant::now() + moves::delay(&assignment.settings.log);
-                    self.services.schedule.add(due, Task::RemoveLog(directory, removed, None));
-                }
-                Err(error) => tracing::warn!("failed to delete the duplicate log {dir}, all of whose records are in {used}: {error}"),
+        match directory.files().mark_deleted(&rest.dir) {
+            Ok(removed) => {
+                tracing::info!("deleting the duplicate log {dir}: all its records are in {used}");
+                let due = Instant::now() + moves::delay(&assignment.settings.log);
+                self.services.schedule.add(due, Task::RemoveLog(directory, removed, None));
             }
-            return;
+            Err(error) => {
+                tracing::warn!("failed to delete the duplicate log {dir}, all of whose records are in {used}: {error}");
+                self.supersede(&rest.identity, &directory);
+            }
         }
-        match files.set_aside(&rest.dir) {
+    }
+
+    fn set_duplicate_aside(&self, best: &LogOnDisk, (rest, directory): &LogOnDisk) {
+        let (used, dir) = (best.0.dir.display(), rest.dir.display());
+        directory.mark_checkpoints_stale();
+        match directory.files().set_aside(&rest.dir) {
             Ok(aside) => tracing::warn!(
                 "a partition was in two log directories: {used} is used, and the other log, which is behind, is set aside as {}",
                 aside.display()
             ),
-            Err(error) => tracing::warn!("a partition is in two log directories: {used} is used, and {dir} cannot be set aside: {error}"),
+            Err(error) => {
+                tracing::warn!("a partition is in two log directories: {used} is used, and {dir} cannot be set aside: {error}");
+                self.supersede(&rest.identity, directory);
+            }
         }
     }
 }

@@ -140,6 +140,7 @@ impl ReplicaTable {
             self.discard(&future);
             return Err(refuse(&error));
         }
+        self.reinstate((replica.topic_id, partition), directory);
         tracing::info!("{topic}-{partition}: moving the log to {}", directory.path().display());
         self.services.copies.add(Arc::downgrade(replica), future);
         Ok(())
@@ -252,6 +253,7 @@ impl ReplicaTable {
             }
             Err(error) => {
                 directory.report(&error);
+                self.supersede(replaced.log.identity(), &directory);
                 tracing::error!("a log that has moved to another directory is removed at the next start: {error}");
             }
         }

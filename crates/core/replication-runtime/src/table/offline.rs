@@ -78,6 +78,12 @@ impl OpenFailure {
         OpenFailure { reason, waits_for: None }
     }
 
+    /// A failure that is retried while the directory accepts writes.
+    pub(super) fn transient(reason: String, directory: Arc<LogDirectory>) -> OpenFailure {
+        let waits_for = Some(directory);
+        OpenFailure { reason, waits_for }
+    }
+
     pub(super) fn is_transient(&self) -> bool {
         self.waits_for.is_some()
     }
@@ -228,7 +234,10 @@ impl ReplicaTable {
                 directory.on_log_deleted(&found.identity.topic, found.identity.partition);
             }
             directory.mark_checkpoints_stale();
-            self.discard_log(found.dir, directory, Duration::ZERO);
+            self.discard_log(found.dir, Arc::clone(&directory), Duration::ZERO);
+            if directory.is_offline() {
+                self.supersede(&found.identity, &directory);
+            }
         }
     }
 
@@ -253,10 +262,8 @@ impl ReplicaTable {
         let Some((path, directory)) = leftover else { return Ok(()) };
         self.discard_log(path, Arc::clone(&directory), Duration::ZERO);
         if self.retries.leftovers.lock().iter().any(|(path, _)| path == dir) {
-            return Err(OpenFailure {
-                reason: format!("the earlier log in {} cannot be deleted yet", dir.display()),
-                waits_for: Some(directory),
-            });
+            let reason = format!("the earlier log in {} cannot be deleted yet", dir.display());
+            return Err(OpenFailure::transient(reason, directory));
         }
         Ok(())
     }

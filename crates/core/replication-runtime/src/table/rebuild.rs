@@ -1,9 +1,11 @@
 //! Replaces the replica of a failed log directory with an empty one in another directory, which then fetches from the leader.
 //!
-//! The old log stays on its disk. If that returns, the next start keeps the log that is further ahead (`copies`).
+//! The old log stays on its disk, and is reported as [superseded](super::superseded) first. If that disk returns, the next start keeps the
+//! better of the two logs (`copies`).
 
 use std::path::Path;
 
+use dohle_metadata::image::ClusterImage;
 use dohle_replication::PartitionId;
 
 use super::{ReplicaTable, Slot, TopicAssignment};
@@ -24,10 +26,23 @@ impl ReplicaTable {
         }
     }
 
-    /// Starts the assignment's partitions afresh in the directory `path`. The controller must no longer count on them. Must not run
-    /// concurrently with a metadata change. Blocks.
-    pub fn rebuild(&self, assignment: &TopicAssignment, path: &str) {
+    /// Starts the assignment's partitions afresh in the directory `path`, if `image` shows their old logs as superseded. Otherwise it
+    /// reports those, and has to be called again. The controller must no longer count on them. Must not run concurrently with a metadata
+    /// change. Blocks.
+    pub fn rebuild(&self, image: &ClusterImage, assignment: &TopicAssignment, path: &str) {
         let name = &assignment.name;
+        for partition @ (_, index) in assignment.partition_ids() {
+            if let Ok(failed) = self.replica(name, index.0) {
+                self.supersede_in(partition, &failed.directory());
+            }
+        }
+        self.report_superseded_logs(image);
+        if !assignment
+            .partition_ids()
+            .all(|partition| self.are_superseded_logs_stored(partition))
+        {
+            return;
+        }
         for (index, _) in &assignment.partitions {
             let failed = self.replica(name, index.0);
             self.insert(assignment, std::iter::once((*index, Slot::Absent)));

@@ -177,7 +177,10 @@ impl ReplicaTable {
         let key = (Arc::clone(&log.identity.topic), log.identity.partition);
         let with_directory = |log| (log, Arc::clone(directory));
         match role {
-            Role::Current(_) => self.unopened.lock().push(with_directory(log)),
+            Role::Current(partition) => {
+                self.reinstate(partition, directory);
+                self.unopened.lock().push(with_directory(log));
+            }
             Role::Obsolete => {
                 tracing::info!(dir = %log.dir.display(), "deleting a stray log: the partition was deleted or moved away while its disk hung");
                 self.mark_deleted(directory, &log.dir);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use dohle_controller_runtime::ControllerClient;
 use dohle_protocol::id::{BrokerId, Offset};
-use dohle_protocol::messages::broker_heartbeat::{ReplicaReport, SyncedReplica};
+use dohle_protocol::messages::broker_heartbeat::{ReplicaReport, SupersededLogReport, SyncedReplica};
 use dohle_replication_runtime::ReplicaNode;
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::timeout;
@@ -20,6 +20,7 @@ pub(super) struct Reports {
     pub(super) synced: Vec<SyncedReplica>,
     /// The fenced brokers whose shared logs are synced.
     pub(super) synced_for: Vec<BrokerId>,
+    pub(super) superseded: Vec<SupersededLogReport>,
 }
 
 pub(super) struct Reporter {
@@ -57,6 +58,7 @@ impl Reporter {
                 replicas: None,
                 synced: Vec::new(),
                 synced_for: Vec::new(),
+                superseded: Vec::new(),
             })
         })
     }
@@ -83,5 +85,6 @@ fn collect_reports(node: &ReplicaNode, applied: Offset) -> Reports {
         replicas: Some(replicas),
         synced: reports.collect_synced(),
         synced_for: reports.collect_synced_for(&image, &node.replicas, me),
+        superseded: node.replicas.report_superseded_logs(&image),
     }
 }

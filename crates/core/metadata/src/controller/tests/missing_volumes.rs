@@ -1,6 +1,6 @@
 //! Tests which logs count as having been in sync, when brokers return without their logs or cannot open them.
 
-use dohle_protocol::messages::broker_heartbeat::{CUT_SHORT, INTACT, ReplicaReport, UNREADABLE};
+use dohle_protocol::messages::broker_heartbeat::{CUT_SHORT, INTACT, ReplicaReport, SupersededLogReport, UNREADABLE};
 use dohle_replication::Reliance;
 
 use super::alter_partition::propose;
@@ -11,6 +11,7 @@ use super::restarts::kill;
 use super::unclean_recovery::show;
 use super::*;
 use crate::controller::replica_reports::reliance;
+use crate::superseded_logs::SupersededLogs;
 
 pub(super) fn report_missing(cluster: &mut Cluster, id: i32) {
     let report = ReplicaReport {
@@ -27,6 +28,92 @@ fn two_replicas(min_isr: &str) -> Cluster {
     cluster.on_replicas(&[1, 2]);
     cluster.set_topic_config("t", "min.insync.replicas", min_isr);
     cluster
+}
+
+/// Kills broker 2, and registers it with these directories.
+fn start(cluster: &mut Cluster, directories: &[u128]) {
+    let epoch = kill(cluster, 2);
+    let request = BrokerRegistrationRequest {
+        log_dirs: directories.iter().copied().map(Uuid::from_u128).collect(),
+        ..registration(2, epoch as u128)
+    };
+    cluster.register_with(request).unwrap();
+}
+
+/// Reports the log of broker 2 in this directory.
+fn report(cluster: &mut Cluster, directory: u128, is_missing: bool) {
+    let report = ReplicaReport {
+        condition: if is_missing { CUT_SHORT } else { INTACT },
+        log_end: if is_missing { 0 } else { 5 },
+        is_missing,
+        directory_id: Uuid::from_u128(directory),
+        ..Default::default()
+    };
+    beat_with_report(cluster, 2, report);
+}
+
+fn report_superseded(cluster: &mut Cluster, logs: Vec<SupersededLogReport>) {
+    let heartbeat = BrokerHeartbeatRequest {
+        broker_id: 2,
+        broker_epoch: cluster.epoch(2),
+        current_metadata_offset: cluster.offset(),
+        ..Default::default()
+    };
+    cluster.beat_with(heartbeat.with_superseded_logs(logs).unwrap()).unwrap();
+}
+
+#[test]
+fn a_superseded_log_is_not_elected_unless_its_directory_has_the_log_again() {
+    for (is_reinstated, was_missing) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut cluster = two_replicas("2");
+        let (key, me) = ((cluster.image.topic("t").unwrap().id, PartitionIndex(0)), BrokerId(2));
+        start(&mut cluster, &[1, 2]);
+        cluster.alive(2);
+        let mut logs = SupersededLogs::default();
+        let store = |cluster: &mut Cluster, logs: &mut SupersededLogs| {
+            let reports = logs.compare(&cluster.image, me);
+            assert!(!logs.is_stored(key));
+            report_superseded(cluster, reports);
+            assert!(logs.compare(&cluster.image, me).is_empty() && logs.is_stored(key));
+        };
+        logs.insert(key, Uuid::from_u128(2));
+        store(&mut cluster, &mut logs);
+        if is_reinstated {
+            logs.remove(key, Uuid::from_u128(2));
+            store(&mut cluster, &mut logs);
+        }
+        propose(&mut cluster, &[1, 2]).unwrap();
+        if was_missing {
+            start(&mut cluster, &[3, 4]);
+            report(&mut cluster, 4, true);
+        }
+        start(&mut cluster, &[3, 2]);
+        cluster.image = ClusterImage::from_records(&cluster.image.to_records());
+        report(&mut cluster, 2, false);
+        kill(&mut cluster, 1);
+        cluster.register(1, 901).unwrap();
+        report_missing(&mut cluster, 1);
+        report(&mut cluster, 2, false);
+        assert_eq!(cluster.led("t").0, if is_reinstated { 2 } else { -1 }, "missing: {was_missing}");
+    }
+}
+
+#[test]
+fn a_superseded_log_is_stored_from_level_8_until_the_replica_is_in_sync_in_a_later_run() {
+    let mut cluster = two_replicas("2");
+    let (key, me) = ((cluster.image.topic("t").unwrap().id, PartitionIndex(0)), BrokerId(2));
+    let mut logs = SupersededLogs::default();
+    logs.insert(key, Uuid::from_u128(2));
+    cluster.set_feature_level(METADATA_FEATURE, 7);
+    assert!(logs.compare(&cluster.image, me).is_empty() && logs.is_stored(key));
+    cluster.set_feature_level(METADATA_FEATURE, 8);
+    let reports = logs.compare(&cluster.image, me);
+    report_superseded(&mut cluster, reports);
+    start(&mut cluster, &[1, 2]);
+    cluster.alive(2);
+    assert_eq!(cluster.partition("t").superseded_logs.len(), 1);
+    propose(&mut cluster, &[1, 2]).unwrap();
+    assert!(cluster.partition("t").superseded_logs.is_empty());
 }
 
 #[test]
@@ -62,29 +149,10 @@ fn a_log_that_was_missing_counts_again_only_on_a_volume_that_has_been_absent_sin
         (&[2], &[(&[3], None), (&[1, 2], Some(1)), (&[1, 2], Some(2))], -1),
         (&[2], &[(&[3], None), (&[2], None), (&[2], Some(2))], -1),
         (&[2], &[(&[3], None), (&[4, 3], None), (&[1, 3], Some(1))], -1),
-        // Directory 2 may have failed, with the log rebuilt in directory 1.
-        (&[1, 2], &[(&[3, 4], None), (&[3, 2], Some(2))], -1),
+        (&[1, 2], &[(&[3, 4], None), (&[3, 2], Some(2))], 2),
     ];
     for (in_sync, runs, leader) in cases {
         let mut cluster = two_replicas("2");
-        let start = |cluster: &mut Cluster, directories: &[u128]| {
-            let epoch = kill(cluster, 2);
-            let request = BrokerRegistrationRequest {
-                log_dirs: directories.iter().copied().map(Uuid::from_u128).collect(),
-                ..registration(2, epoch as u128)
-            };
-            cluster.register_with(request).unwrap()
-        };
-        let report = |cluster: &mut Cluster, directory: u128, is_missing: bool| {
-            let report = ReplicaReport {
-                condition: if is_missing { CUT_SHORT } else { INTACT },
-                log_end: if is_missing { 0 } else { 5 },
-                is_missing,
-                directory_id: Uuid::from_u128(directory),
-                ..Default::default()
-            };
-            beat_with_report(cluster, 2, report);
-        };
         let role = |cluster: &Cluster| reliance(&cluster.image, cluster.partition("t"), BrokerId(2), false);
         start(&mut cluster, in_sync);
         cluster.alive(2);
