@@ -3,7 +3,7 @@
 use dohle_metadata::config::broker::BrokerView;
 use dohle_metadata::controller::replica_reports::reliance;
 use dohle_metadata::image::brokers::BrokerImage;
-use dohle_metadata::image::directories::may_store_epoch;
+use dohle_metadata::superseded_logs::SupersededLogs;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ReplicaReport, StaticConfigs, SyncedReplica};
@@ -35,7 +35,10 @@ pub(crate) type Effects = Vec<Effect<Write, NoFetch>>;
 #[derive(Debug, Clone)]
 pub(crate) struct Broker {
     pub(crate) id: BrokerId,
+    /// The directory with the replica's log.
     pub(crate) volume: Volume,
+    /// The other log directory, if there are two.
+    pub(crate) neighbor: Option<Volume>,
     /// An unmounted volume, or a copy.
     pub(crate) spare: Option<Volume>,
     pub(crate) policy: Policy,
@@ -50,6 +53,7 @@ pub(crate) struct Process {
     pub(crate) metadata: Metadata,
     pub(crate) replica: Option<Replica<Write, NoFetch>>,
     pub(crate) integrity: Integrity,
+    pub(crate) superseded: SupersededLogs,
     /// The AlterPartition request that is to be sent next.
     pub(crate) proposal: Option<IsrProposal>,
     pub(crate) wants_sync: bool,
@@ -85,7 +89,8 @@ impl Broker {
 
     /// Starts a process that has registered with `epoch`, and opens the log.
     pub(crate) fn start(&mut self, epoch: i64, metadata: &Metadata, now_ms: i64) {
-        self.volume.ended_epoch = -1;
+        self.choose_log(metadata);
+        self.set_ended_epoch(-1);
         let mut integrity = Integrity::default();
         if let Some(former_end) = self.volume.lost_end {
             integrity.on_lost_end(LostEnd {
@@ -99,6 +104,7 @@ impl Broker {
             metadata: Metadata::default(),
             replica: None,
             integrity,
+            superseded: SupersededLogs::default(),
             proposal: None,
             // Recovery syncs the log in the background.
             wants_sync: !self.volume.log.is_synced(),
@@ -113,15 +119,18 @@ impl Broker {
 
     pub(crate) fn stop_cleanly(&mut self) {
         self.volume.log.sync();
-        self.volume.ended_epoch = self.process.take().map_or(-1, |process| process.epoch);
+        let epoch = self.process.take().map_or(-1, |process| process.epoch);
+        self.set_ended_epoch(epoch);
     }
 
     pub(crate) fn learn(&mut self, metadata: &Metadata, now_ms: i64) {
         let (me, rules) = (self.id, self.rules(metadata));
+        self.store_epoch(metadata);
+        self.begin_rebuild(metadata);
         let Some(process) = &mut self.process else { return };
         process.metadata = metadata.clone();
-        if may_store_epoch(&metadata.image, me, self.volume.broker_epoch) {
-            self.volume.broker_epoch = process.epoch;
+        if self.volume.is_offline {
+            return;
         }
         let Some(partition) = metadata.partition().filter(|partition| partition.replicas.contains(&me)) else {
             (process.replica, process.integrity) = (None, Integrity::default());
@@ -244,6 +253,7 @@ impl Broker {
     pub(crate) fn heartbeat(&mut self, latest: &Metadata) -> Option<BrokerHeartbeatRequest> {
         let (reports, synced) = (Vec::from_iter(self.report()), Vec::from_iter(self.confirm_sync()));
         let process = self.process.as_mut()?;
+        let superseded = process.superseded.compare(&process.metadata.image, self.id);
         let is_awaited = |it: &BrokerImage| {
             if it.id == self.id {
                 it.fenced
@@ -261,7 +271,7 @@ impl Broker {
             reports.clone(),
             synced.clone(),
         ));
-        if std::mem::replace(&mut process.last_heartbeat, content.clone()) == content && !process.is_stopping {
+        if std::mem::replace(&mut process.last_heartbeat, content.clone()) == content && !process.is_stopping && superseded.is_empty() {
             return None;
         }
         let request = BrokerHeartbeatRequest {
@@ -269,10 +279,13 @@ impl Broker {
             broker_epoch: process.epoch,
             current_metadata_offset: process.metadata.offset,
             want_shut_down: process.is_stopping,
+            // Only fencing lets another replica replace the last one in sync.
+            want_fence: self.volume.is_offline && process.metadata.partition().is_some_and(|it| it.isr == [self.id]),
             ..Default::default()
         };
         let request = request.with_synced_for(&synced_for);
         let request = request.with_replica_reports(reports).and_then(|it| it.with_synced_replicas(synced));
+        let request = request.and_then(|it| it.with_superseded_logs(superseded));
         let mut request = request.expect("the reports can be encoded");
         StaticConfigs::attach_as(
             STATIC_CONFIGS,
@@ -284,6 +297,9 @@ impl Broker {
     }
 
     fn report(&self) -> Option<ReplicaReport> {
+        if self.volume.is_offline {
+            return self.report_failed_directory();
+        }
         let (process, log) = (self.process.as_ref()?, &self.volume.log);
         let is_due = !process.integrity.is_whole() || process.metadata.partition()?.awaits_report_of(self.id);
         is_due.then(|| ReplicaReport {

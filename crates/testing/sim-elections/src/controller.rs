@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use dohle_metadata::controller::balancer::{Action, Round, Step};
 use dohle_metadata::controller::{Controller, ControllerReply, ControllerRequest, ControllerState, METADATA_FEATURE, METADATA_LEVEL};
 use dohle_metadata::image::ClusterImage;
-use dohle_metadata::image::balancer::PartitionKey;
+use dohle_metadata::image::balancer::{PartitionKey, Reason, ReplicaMove};
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{BrokerId, Offset, PartitionIndex};
@@ -21,7 +22,7 @@ use dohle_protocol::messages::update_features::{FeatureUpdateKey, UpdateFeatures
 use dohle_replication::{IsrProposal, IsrState};
 use uuid::Uuid;
 
-use crate::disk::Volume;
+use crate::broker::Broker;
 
 pub(crate) const TOPIC: &str = "t";
 pub(crate) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
@@ -46,6 +47,10 @@ impl Metadata {
 
     pub(crate) fn active_epoch(&self, id: BrokerId) -> Option<i64> {
         self.image.broker(id).filter(|it| it.is_active()).map(|it| it.epoch)
+    }
+
+    pub(crate) fn is_rebuilding(&self, id: BrokerId) -> bool {
+        self.image.balancer().rebuilds_on(id).next().is_some()
     }
 
     pub(crate) fn is_fenced(&self, id: BrokerId) -> bool {
@@ -118,7 +123,8 @@ impl ActiveController {
     }
 
     /// Registers a new process, and returns its broker epoch.
-    pub(crate) fn register(&mut self, id: BrokerId, volume: &Volume) -> i64 {
+    pub(crate) fn register(&mut self, broker: &Broker) -> i64 {
+        let id = broker.id;
         let broker_epoch = self.latest.image.broker(id).map_or(-1, |known| known.epoch);
         self.ask(ControllerRequest::BrokerDisconnected {
             broker_id: id,
@@ -132,8 +138,8 @@ impl ActiveController {
                 host: id.to_string(),
                 ..Default::default()
             }],
-            log_dirs: vec![Uuid::from_u128(volume.directory_id)],
-            previous_broker_epoch: volume.ended_epoch,
+            log_dirs: broker.directory_ids(),
+            previous_broker_epoch: broker.ended_epoch(),
             ..Default::default()
         }));
         match reply {
@@ -198,6 +204,24 @@ impl ActiveController {
             topics: vec![topic],
             allow_replication_factor_change: true,
             ..Default::default()
+        }));
+    }
+
+    /// Takes the balancer's step for a rebuild. Its note is never removed, so a later failure finds it in place.
+    pub(crate) fn rebuild(&mut self, id: BrokerId) {
+        let step = Step {
+            partition: self.latest.key(),
+            partition_epoch: self.latest.partition().expect("the topic exists").partition_epoch,
+            action: Action::Start(ReplicaMove {
+                reason: Reason::Lost,
+                from: id,
+                to: id,
+                directory: Some("neighbor".to_owned()),
+            }),
+        };
+        self.ask(ControllerRequest::BalancerRound(Round {
+            steps: vec![step],
+            ..Round::default()
         }));
     }
 

@@ -30,6 +30,10 @@ pub(crate) struct Log {
 #[derive(Debug, Clone)]
 pub(crate) struct Volume {
     pub(crate) directory_id: u128,
+    /// Whether the running process has found the directory failed, or could not open it.
+    pub(crate) is_offline: bool,
+    /// Whether a process has opened a log here.
+    pub(crate) has_log: bool,
     pub(crate) log: Log,
     /// The content of the file `broker-epoch`, or -1.
     pub(crate) broker_epoch: i64,
@@ -43,6 +47,8 @@ impl Volume {
     pub(crate) fn empty(directory_id: u128) -> Volume {
         Volume {
             directory_id,
+            is_offline: false,
+            has_log: false,
             log: Log::default(),
             broker_epoch: -1,
             ended_epoch: -1,

@@ -84,11 +84,16 @@ impl Fingerprint {
         self.add([image.topic_config(TOPIC), image.configs().broker(None)].map(|config| config.get(MIN_INSYNC_REPLICAS)));
         self.leader_epochs.push(it.leader_epoch.0.into());
         self.partition_epochs.push(it.partition_epoch.into());
+        for log in &it.superseded_logs {
+            self.add((log.broker, log.directory));
+            self.broker_epochs[log.broker.0 as usize].push(log.broker_epoch);
+        }
         for broker in image.brokers().iter() {
             let known = it.last_in_sync_or_hidden(broker.id);
             let was_outranked = known.is_some_and(|known| known.was_outranked);
             self.add(known.map_or(&[][..], |known| &known.hidden_in));
             self.add((broker.fenced, broker.is_redundant, broker.in_controlled_shutdown, was_outranked));
+            self.add(metadata.is_rebuilding(broker.id));
             let last_in_sync = known.map_or(-1, |known| known.broker_epoch);
             self.broker_epochs[broker.id.0 as usize].extend([broker.epoch, broker.unfenced_epoch, last_in_sync]);
             for epoch in [broker.unfenced_epoch, last_in_sync] {
@@ -99,11 +104,11 @@ impl Fingerprint {
 
     fn add_broker(&mut self, broker: &Broker, latest: &Metadata) {
         self.add((broker.policy, broker.minimum, broker.spare.is_some(), broker.process.is_some()));
-        for volume in [&broker.volume].into_iter().chain(&broker.spare) {
+        for volume in [&broker.volume].into_iter().chain(&broker.neighbor).chain(&broker.spare) {
             self.add_volume(broker, volume);
         }
         let Some(process) = &broker.process else { return };
-        self.add((process.wants_sync, process.is_cut_off, process.is_stopping));
+        self.add((process.wants_sync, process.is_cut_off, process.is_stopping, &process.superseded));
         if process.metadata.offset != latest.offset {
             self.add_metadata(&process.metadata);
         }
@@ -134,7 +139,7 @@ impl Fingerprint {
     }
 
     fn add_volume(&mut self, broker: &Broker, volume: &Volume) {
-        self.add((volume.directory_id, volume.lost_end, volume.log.synced));
+        self.add((volume.directory_id, volume.is_offline, volume.lost_end, volume.log.synced));
         self.broker_epochs[broker.id.0 as usize].extend([volume.broker_epoch, volume.ended_epoch]);
         for Content { records, has_mark } in [&volume.log.cached, &volume.log.stored] {
             self.add((records.len(), has_mark));

@@ -10,6 +10,7 @@
 mod broker;
 mod clients;
 mod controller;
+mod directories;
 mod disk;
 mod fingerprint;
 mod recovery;

@@ -45,7 +45,8 @@ fn advance(world: &World, fingerprint: u64) -> Option<(World, u64)> {
     let is_unmounted = |at: u8| world.brokers[at as usize].is_unmounted();
     let mut steps = world.steps();
     steps.retain(|step| match *step {
-        Step::Stop(at) | Step::Swap(at) => is_unmounted(at),
+        Step::Stop(at) => is_unmounted(at) || world.brokers[at as usize].volume.is_offline,
+        Step::Swap(at) => is_unmounted(at),
         Step::Start(at) => !is_unmounted(at),
         Step::Reconnect(_) | Step::DeliverFetch | Step::Sync(_) | Step::Fetch(_) | Step::RaiseLevel => true,
         _ => false,

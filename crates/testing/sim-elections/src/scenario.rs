@@ -39,6 +39,10 @@ pub enum Fault {
     NewDisk,
     /// A broker starts on an empty mount point, and gets its volume back later.
     Unmount,
+    /// The directory with the log fails until the next start, and the balancer may have the log rebuilt. Each broker then has two.
+    FailedDirectory,
+    /// A broker starts, but cannot open the directory that holds its old log.
+    UnopenedDirectory,
     /// A log directory is replaced by a copy from an earlier run.
     OlderCopy,
     /// A log directory is replaced by a copy from its last run, which nothing can detect.

@@ -37,6 +37,10 @@ pub enum Step {
     /// Swaps the volume and the mount point, or restores the copy.
     Swap(u8),
     Copy(u8),
+    FailDirectory(u8),
+    /// The balancer has the replica of a failed directory rebuilt in the other.
+    Rebuild(u8),
+    StartWithoutNeighbor(u8),
     /// The log loses its last record.
     Truncate(u8),
     /// The record at this offset becomes unreadable on this broker.
@@ -64,6 +68,8 @@ impl Step {
             Step::FailStart(_) => &[Fault::FailedStart],
             Step::NewDisk(_) => &[Fault::NewDisk],
             Step::Unmount(_) => &[Fault::Unmount],
+            Step::FailDirectory(_) => &[Fault::FailedDirectory],
+            Step::StartWithoutNeighbor(_) => &[Fault::UnopenedDirectory],
             Step::Copy(_) => &[Fault::OlderCopy, Fault::Snapshot],
             Step::Truncate(_) => &[Fault::Truncation],
             Step::Damage(..) => &[Fault::InnerDamage],
@@ -128,6 +134,11 @@ impl World {
             add(follows, Step::Fetch);
             add(follows && self.late_fetch.is_none(), Step::DelayFetch);
             add(process.wants_sync, Step::Sync);
+            add(
+                broker.replica().is_some() && broker.online_neighbor().is_some(),
+                Step::FailDirectory,
+            );
+            add(broker.volume.is_offline && !is_fenced, Step::Rebuild);
             add(!self.scenario.is_planned || self.may_stop(broker), Step::Stop);
             add(!self.scenario.is_planned, Step::Crash);
             add(!process.is_cut_off, Step::CutOff);
@@ -138,6 +149,7 @@ impl World {
         } else {
             add(true, Step::Start);
             add(true, Step::FailStart);
+            add(broker.has_two_logs(), Step::StartWithoutNeighbor);
             add(!is_fenced, Step::Fence);
             add(true, Step::NewDisk);
             add(true, Step::ChangeFile);
@@ -168,7 +180,7 @@ impl World {
             .image
             .broker(broker.id)
             .map_or(0, |known| known.unfenced_epoch);
-        match spare.directory_id == broker.volume.directory_id {
+        match spare.directory_id == broker.at_path_of(spare).directory_id {
             true => spare.broker_epoch < last_run || self.scenario.faults.contains(&Fault::Snapshot),
             false => broker.is_unmounted(),
         }
@@ -179,6 +191,6 @@ impl Broker {
     pub(crate) fn is_unmounted(&self) -> bool {
         self.spare
             .as_ref()
-            .is_some_and(|spare| spare.directory_id < self.volume.directory_id)
+            .is_some_and(|spare| spare.directory_id < self.at_path_of(spare).directory_id)
     }
 }

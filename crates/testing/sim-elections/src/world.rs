@@ -14,6 +14,7 @@ use dohle_replication::{
 use crate::broker::Broker;
 use crate::clients::{Clients, Value};
 use crate::controller::ActiveController;
+use crate::directories::SECOND_DIRECTORY;
 use crate::disk::{Record, Volume};
 use crate::scenario::{Fault, Policy, Scenario};
 use crate::step::Step;
@@ -45,6 +46,10 @@ impl World {
         let broker = |index| Broker {
             id: BrokerId(index as i32),
             volume: Volume::empty(1),
+            neighbor: scenario
+                .faults
+                .contains(&Fault::FailedDirectory)
+                .then(|| Volume::empty(SECOND_DIRECTORY)),
             spare: None,
             policy: scenario.policy,
             minimum: scenario.min_insync_replicas,
@@ -108,7 +113,8 @@ impl World {
                 self.brokers[at as usize].process = None;
                 self.controller.fence(BrokerId(at.into()));
             }
-            Step::Start(at) | Step::FailStart(at) => self.start(at as usize, step == Step::Start(at)),
+            Step::Start(at) | Step::FailStart(at) | Step::StartWithoutNeighbor(at) => self.start(at as usize, step),
+            Step::Rebuild(at) => self.controller.rebuild(BrokerId(at.into())),
             Step::Fence(at) => self.controller.fence(BrokerId(at.into())),
             Step::CutOff(at) | Step::Reconnect(at) => {
                 let process = self.brokers[at as usize].process.as_mut().expect("the broker runs");
@@ -127,6 +133,7 @@ impl World {
             | Step::Unmount(at)
             | Step::Swap(at)
             | Step::Copy(at)
+            | Step::FailDirectory(at)
             | Step::Truncate(at)
             | Step::Damage(at, _)
             | Step::ChangePolicy(at)
@@ -180,7 +187,7 @@ impl World {
         let Some(mut request) = self.brokers[at].heartbeat(&self.controller.latest) else {
             return;
         };
-        request.want_fence = is_overdue;
+        request.want_fence |= is_overdue;
         let reply = self.controller.ask(ControllerRequest::BrokerHeartbeat(request));
         if matches!(reply, ControllerReply::BrokerHeartbeat(Ok(state)) if state.should_shut_down) {
             self.brokers[at].stop_cleanly();
@@ -214,11 +221,12 @@ impl World {
         });
     }
 
-    fn start(&mut self, at: usize, survives: bool) {
+    fn start(&mut self, at: usize, step: Step) {
         let broker = &mut self.brokers[at];
-        let epoch = self.controller.register(broker.id, &broker.volume);
+        broker.open_directories(!matches!(step, Step::StartWithoutNeighbor(_)));
+        let epoch = self.controller.register(broker);
         broker.start(epoch, &self.controller.latest, self.now_ms);
-        if !survives {
+        if matches!(step, Step::FailStart(_)) {
             broker.sync();
             broker.process = None;
         }
@@ -352,14 +360,13 @@ fn strike(broker: &mut Broker, step: Step, now_ms: i64) {
     match step {
         Step::PowerFailure(_) => {
             volume.log.lose_power();
+            broker.neighbor.iter_mut().for_each(|neighbor| neighbor.log.lose_power());
             broker.process = None;
         }
         Step::NewDisk(_) => *volume = Volume::replacement(volume.directory_id + 1),
         Step::Unmount(_) => broker.spare = Some(std::mem::replace(volume, Volume::replacement(volume.directory_id + 1))),
-        Step::Swap(_) => {
-            let spare = broker.spare.take().expect("there is another volume");
-            *volume = spare;
-        }
+        Step::Swap(_) => broker.mount_spare(),
+        Step::FailDirectory(_) => broker.fail_directory(now_ms),
         Step::Copy(_) => broker.spare.insert(volume.clone()).log.lose_power(),
         Step::Truncate(_) => {
             let end = volume.log.synced;

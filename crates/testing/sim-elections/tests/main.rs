@@ -122,6 +122,30 @@ fn a_volume_that_returns_stands_in_for_a_lost_disk() {
     }
 }
 
+/// Broker 1 is in sync again with a rebuilt log, and its failed directory still has the old one.
+const REBUILT: [Step; 4] = [Step::FailDirectory(1), Step::Rebuild(1), Step::Fetch(1), Step::Fetch(1)];
+
+#[test]
+fn a_failed_directory_and_its_rebuild_lose_nothing() {
+    assert_recovers(&three(Commit, 2, &[FailedDirectory, PowerFailure, CutOff]));
+    assert_recovers(&two(Unset, 1, &[FailedDirectory, UnopenedDirectory]));
+}
+
+#[test]
+fn a_log_from_before_a_rebuild_does_not_stand_in_for_the_rebuilt_one() {
+    let scenario = two(Commit, 2, &[FailedDirectory, UnopenedDirectory, Unmount, NewDisk]);
+    assert_findings(&scenario.after(&REBUILT), &[Finding::NeedsOperator]);
+}
+
+#[test]
+fn a_volume_that_returns_counts_on_a_broker_with_two_directories() {
+    use Step::{Crash, Start};
+    let scenario = two(Commit, 2, &[FailedDirectory, Unmount, NewDisk]);
+    let history = [Crash(1), Step::Unmount(1), Start(1), Crash(0), Step::NewDisk(0)];
+    assert_eq!(replay(&scenario, &history), None);
+    assert_eq!(replay(&scenario.after(&REBUILT), &history), None);
+}
+
 #[test]
 fn the_faults_that_are_not_survived_do_lose() {
     assert_loses(&two(Os, 2, &[PowerFailure, PowerFailure]));
@@ -144,6 +168,10 @@ fn each_part_of_the_controllers_rule_is_needed() {
         (
             Controller::RemovedBeforeSync,
             two(Os, 1, &[Reassignment, PowerFailure]).on(2, 3).writes(0),
+        ),
+        (
+            Controller::SupersededLogTrusted,
+            two(Commit, 1, &[FailedDirectory, NewDisk]).after(&REBUILT[..1]),
         ),
         (Controller::NoHandover, two(Os, 1, &[]).planned()),
         (Controller::StopsBeforeRelease, two(Os, 1, &[]).planned()),

@@ -28,6 +28,7 @@ mod search;
 mod simulator;
 mod slow_broker;
 mod status;
+mod superseded_logs;
 mod tables;
 mod tiered;
 mod tombstones;

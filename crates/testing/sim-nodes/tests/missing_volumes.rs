@@ -12,21 +12,21 @@ fn with_brokers(count: usize) -> Cluster {
     Cluster::builder(1 + count).controllers(1).brokers(count).start()
 }
 
-fn remount(cluster: &Cluster, id: MachineId, dir: usize) {
+pub(crate) fn remount(cluster: &Cluster, id: MachineId, dir: usize) {
     cluster.stop(id);
     cluster.mount(id, dir);
     cluster.restart(id);
 }
 
 #[track_caller]
-fn assert_waits_for_missing_log(cluster: &Cluster, partition: &Partition) {
+pub(crate) fn assert_waits_for_missing_log(cluster: &Cluster, partition: &Partition) {
     sleep(secs(30));
     assert_eq!(partition.metadata().leader, -1);
     assert_contains(&cluster.dohle("status").stdout, "Partitions that wait for missing logs");
 }
 
 #[track_caller]
-fn assert_has_all(partition: &Partition, replicas: &[MachineId], count: i64) {
+pub(crate) fn assert_has_all(partition: &Partition, replicas: &[MachineId], count: i64) {
     partition.wait_for_isr(replicas);
     assert_eq!(partition.read_numbers(), Vec::from_iter(0..count));
 }
