@@ -56,7 +56,7 @@ def test_a_user_logs_in_and_has_her_own_rights_only(open_console, guarded):
     expect(console.main).to_contain_text("History requires Read permission on __consumer_offsets")
     console.go()
     console.page.reload()
-    expect(console.main).to_contain_text("No problems in what you can see")
+    expect(console.main).to_contain_text("The cluster is well, as far as can be seen.")
     console.page.get_by_role("button", name="Log out alice").click()
     expect(console.main.get_by_role("heading", name="Log in")).to_be_visible()
     console.page.reload()
@@ -67,7 +67,7 @@ def test_a_user_logs_in_and_has_her_own_rights_only(open_console, guarded):
 
 def test_no_call_works_without_a_login(guarded):
     reads = ["cluster", "health", "quorum", "disks", "topics", "sizes", "topic", "bytes", "groups", "group", "group/history"]
-    reads += ["schemas", "subject", "schema", "users", "quotas", "transactions", "traffic", "mirrors"]
+    reads += ["schemas", "subject", "schema", "users", "quotas", "transactions", "traffic", "mirrors", "status", "stalls", "headers"]
     posts = [("POST", f"api/{path}") for path in ["messages", "download", "group/reset"]]
     calls = [("GET", f"api/{path}") for path in reads] + posts + [("GET", "v3/clusters")]
     for method, path in calls:

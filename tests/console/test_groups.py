@@ -138,8 +138,7 @@ def test_the_node_pages_sorts_and_filters_a_long_list_of_groups(crowded: Node, o
         return console.page.request.get(f"{crowded.console}/api/groups?{query}", headers={"X-Dohle-Console": "1"})
 
     assert (len(get("").json()), get("").headers["x-total-count"]) == (1000, "1010")
-    lagging = [{"topic": "orders", "partition": 0, "committed": 968, "lag": 42}]
-    row = {"name": "g0042", "type": "classic", "state": "Empty", "members": 0, "topics": ["orders"], "lag": 42, "assignor": ""}
-    assert get("offset=42&limit=1").json() == [row | {"partitions": lagging}]
+    row = {"name": "g0042", "type": "classic", "state": "Empty", "members": 0, "topics": ["orders"], "lag": 42}
+    assert get("offset=42&limit=1").json() == [row]
     assert get("offset=5000").json() == []
     assert [get(query).status for query in ("limit=1001", "offset=-1", "sort=colour")] == [400] * 3

@@ -51,8 +51,35 @@ def test_a_full_disk_is_not_a_dead_node(
     assert "Replace a dead node" not in text and "AWAY" not in text, text
     console = open_console(url)
     console.go()
-    expect(console.page.locator(".verdict")).to_contain_text(re.compile("Node 3 runs, but its disk is full.*Writes succeed"))
+    expect(console.page.locator(".verdict")).to_contain_text(re.compile("Writes succeed.*the node is running, but fenced"))
     expect(console.column("Brokers", 2)).to_have_text(["Up", "Up", "Disk full"])
+
+
+def test_a_frozen_broker_is_reported_as_by_status_and_old_figures_are_marked(
+    open_console: Callable[[str], Console], tmp_path: pathlib.Path, request: pytest.FixtureRequest
+) -> None:
+    # The session outlasts the test, so the metadata never shows the outage.
+    cluster = DohleCluster(tmp_path, broker_session_timeout_ms=600_000)
+    request.addfinalizer(cluster.kill)
+    console = open_console(start_with_console(cluster))
+    frozen = 2 if cluster.controller() == 3 else 3
+    cluster.create("single", assignment=[[frozen]], min_insync_replicas=1)
+    console.go()
+    age, up = console.main.locator(".age").first, console.figure("Brokers up")
+    expect(up).to_have_text("3 of 3")
+    up.select_text()
+    expect(age).to_contain_text(re.compile(r"This is the state of .* UTC\. Updates are paused while text is selected"))
+    cluster.members[frozen].pause()
+    with console.page.expect_response(re.compile("/api/status")) as first:
+        console.page.evaluate("getSelection().removeAllRanges(); dispatchEvent(new Event('changed'))")
+    assert "Writes with acks=all FAIL" in first.value.json()["headline"]
+    expect(up).to_have_text("2 of 3")
+    expect(console.column("Brokers", 2).nth(frozen - 1)).to_contain_text("Not responding")
+    first_line = status_with(cluster, "Nodes that do not respond").splitlines()[0]
+    expect(console.main.locator(".verdict")).to_contain_text(first_line.split(" Not seen")[0])
+    expect(age).to_be_empty()
+    cluster.members[1].pause()
+    expect(age).to_contain_text("It may be out of date")
 
 
 def test_a_lost_majority_is_named_and_writes_fail(
@@ -66,7 +93,7 @@ def test_a_lost_majority_is_named_and_writes_fail(
     first_line = status_with(cluster, "Writes with acks=all FAIL on 1 of 1 partition", "voters that are down: 2").splitlines()[0]
     assert "lost its majority" in first_line
     console.go()
-    expect(console.page.locator(".verdict")).to_contain_text(re.compile("no majority.*Writes with acks=all fail on 1 of 1 partition"))
+    expect(console.page.locator(".verdict")).to_contain_text(re.compile("Writes with acks=all FAIL on 1 of 1 partition.*lost its majority"))
 
 
 def test_a_dead_controller_is_not_shown_as_the_leader(
@@ -103,6 +130,7 @@ def test_the_overview_reports_lost_records_and_links_to_their_offsets(
     status_with(cluster, "The cluster has LOST RECORDS.")
     console = open_console(f"http://{address}")
     console.go()
-    reported = console.page.locator(".verdict.warn li", has_text="The newest records of 1 partition were lost")
+    reported = console.page.locator(".verdict.warn li", has_text="offsets 1 to 1")
     reported.get_by_role("link", name="Explain").click()
+    expect(console.page.locator("h1")).to_contain_text("Diagnosis")
     expect(console.page.locator(".verdict.warn", has_text="offsets 1 to 1")).to_be_visible()

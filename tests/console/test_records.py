@@ -32,10 +32,6 @@ def press_in_dialog(console: Console, name: str) -> None:
     console.dialog.last.get_by_role("button", name=name, exact=True).click()
 
 
-def refresh(console: Console) -> None:
-    console.page.evaluate("dispatchEvent(new Event('changed'))")
-
-
 @pytest.mark.parametrize("format", SCHEMAS)
 def test_produce_encodes_with_the_topics_schemas(console: Console, node: RegistryNode, topic: str, format: str) -> None:
     create(node.address, topic)
@@ -64,6 +60,43 @@ def test_produce_finds_a_subject_of_another_name_by_the_records(console: Console
     assert [record.value() for record in node.consume(topic, 3)] == [good, good, b"on purpose"]
 
 
+def test_a_message_shows_its_branch_or_type_and_is_produced_with_the_same_bytes(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic, f"{topic}-pb")
+    records = [{"type": "record", "name": name, "fields": [{"name": "id", "type": "int"}]} for name in ("Order", "Refund")]
+    refund = framed(Registry(node.registry).register(f"{topic}-value", {"schema": json.dumps(records)}), b"\x02\x0e")
+    node.produce(topic, refund)
+    console.go("topic", name=topic, fields="id = 7")
+    expect(console.column("Messages", 5)).to_have_text(['{"Refund":{"id":7}}'])
+    for how in WAYS:
+        console.change(how, "Produce", value='{"Refund":{"id":7}}', value_encoding="0")
+    assert [record.value() for record in node.consume(topic, 3)] == [refund] * 3
+
+    text = 'syntax = "proto3"; message Order { int32 id = 1; } message Refund { int32 id = 1; }'
+    schema_id = Registry(node.registry).register(f"{topic}-pb-value", {"schemaType": "PROTOBUF", "schema": text})
+    refund = framed(schema_id, b"\x02\x02\x08\x07")
+    node.produce(f"{topic}-pb", refund)
+    console.go("topic", name=f"{topic}-pb")
+    expect(console.column("Messages", 6)).to_have_text([f"Protobuf, schema {schema_id}, Refund"])
+    console.change("button", "Produce", value='{"id":7}', value_encoding="1")
+    assert [record.value() for record in node.consume(f"{topic}-pb", 2)] == [refund] * 2
+
+
+def test_a_key_is_found_as_typed_and_deleted_in_older_versions_of_its_schema(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic)
+    fields = [{"name": "id", "type": "int"}, {"name": "shop", "type": "int", "default": 0}]
+    versions = [json.dumps({"type": "record", "name": "Key", "fields": fields[:count]}) for count in (1, 2)]
+    old, new = (Registry(node.registry).register(f"{topic}-key", {"schema": schema}) for schema in versions)
+    node.produce(topic, b"v", key=framed(old, b"\x0e"))
+    console.go("topic", name=topic, key='{ "id": 7 }')
+    expect(console.column("Messages", 5)).to_have_text(["v"])
+    console.press("Produce")
+    console.fill(key='{ "id": 7 }', key_encoding="0")
+    console.dialog.locator("[name=tombstone]").check()
+    console.submit()
+    deleted = [(record.key(), record.value()) for record in node.consume(topic, 3)[1:]]
+    assert deleted == [(framed(new, b"\x0e\x00"), None), (framed(old, b"\x0e"), None)]
+
+
 def test_each_row_shows_its_format_or_its_problem(console: Console, node: RegistryNode, topic: str) -> None:
     create(node.address, topic)
     good = node.serialize("jsonschema", topic, USER)
@@ -76,7 +109,7 @@ def test_each_row_shows_its_format_or_its_problem(console: Console, node: Regist
     expect(console.dialog.locator("summary")).to_have_text(f"Schema: {topic}-value, version 1")
 
 
-def test_a_stuck_group_leads_to_its_record_which_is_copied_and_skipped(console: Console, node: RegistryNode, topic: str) -> None:
+def test_a_record_near_a_groups_offset_is_copied_and_skipped(console: Console, node: RegistryNode, topic: str) -> None:
     create(node.address, topic, f"{topic}-dead")
     good, headers = node.serialize("avro", topic, USER), [("trace", b"\xff")]
     node.produce(topic, good, b"poison", good, key=b"k", headers=headers)
@@ -85,21 +118,10 @@ def test_a_stuck_group_leads_to_its_record_which_is_copied_and_skipped(console: 
         reader.subscribe([topic])
         eventually(lambda: reader.poll(0.05) or reader.assignment())
         reader.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)
-        console.page.add_init_script("window.now = 0; performance.now = () => window.now")
-        console.go("groups", filter=topic)
-        expect(console.column("Groups", 6)).to_have_text("2")
-        console.page.evaluate("window.now = 60000")
-        node.produce(topic, good)
-        refresh(console)
-        expect(console.column("Groups", 6)).to_have_text("3")
-        expect(console.column("Groups", 3)).to_have_text("Stable")
-        console.page.evaluate("window.now = 80000")
-        refresh(console)
-        expect(console.column("Groups", 3)).to_have_text("Stuck")
-
-        console.column("Groups", 1).get_by_role("link").click()
-        console.press("Show the message")
-        expect(console.dialog).to_contain_text(re.compile("poison.*no schema id.*Expected schema.*age", re.DOTALL))
+        console.go("group", name=topic)
+        console.press(f"Messages of {topic} 0")
+        press_in_dialog(console, "Open offset 1 of partition 0")
+        expect(console.dialog.last).to_contain_text(re.compile("poison.*no schema id.*Expected schema.*age", re.DOTALL))
         press_in_dialog(console, "Produce again")
         console.submit()
         expect(console.dialog.get_by_role("alert")).to_contain_text("could stop the consumers")
@@ -120,7 +142,7 @@ def test_a_stuck_group_leads_to_its_record_which_is_copied_and_skipped(console: 
 
 
 @pytest.mark.parametrize("reads_committed", [False, True])
-def test_an_aborted_record_is_offered_before_the_next_committed_one(
+def test_aborted_records_near_a_groups_offset_are_listed_and_marked(
     console: Console, node: RegistryNode, topic: str, reads_committed: bool
 ) -> None:
     create(node.address, topic)
@@ -135,10 +157,9 @@ def test_an_aborted_record_is_offered_before_the_next_committed_one(
     reader.commit(offsets=[TopicPartition(topic, 0, 0)], asynchronous=False)
     reader.close()
     console.go("group", name=topic)
-    console.press(f"Next message of {topic} 0")
-    expect(console.dialog).to_contain_text(re.compile("was aborted.*poison"))
-    if reads_committed:
-        press_in_dialog(console, "Show the next committed message")
+    console.press(f"Messages of {topic} 0")
+    expect(console.rows("Messages")).to_have_text([re.compile(text) for text in ("poisonNot committed", "goodText", "Not committed")])
+    press_in_dialog(console, f"Open offset {2 if reads_committed else 0} of partition 0")
     press_in_dialog(console, "Skip this message")
     console.submit()
     expect(console.dialog).to_have_count(0)
@@ -245,7 +266,7 @@ def test_filters_take_alternatives_and_both_names_of_a_protobuf_field(console: C
 def test_a_download_has_every_match_whole_and_text_stays_text(console: Console, node: RegistryNode, topic: str) -> None:
     create(node.address, topic)
     number = framed(Registry(node.registry).register(topic, {"schemaType": "JSON", "schema": "{}"}), b'{"n":9007199254740993}')
-    texts = ["=1+1", "007", "a;=1+1;b\n@c", 'a,"b"\nc', "é" * 40_000, *["more"] * 120]
+    texts = ["=1+1", "007", "a;-5;=F(1)\n@c", 'a,"b"\nc', "é" * 40_000, *["more"] * 120]
     matches = [{"key": "k", "value": value, "headers": [("h", "v")]} for value in [number, b"\xff", None, *texts]]
     produce(node.address, topic, [{"key": "other"}, *matches])
     console.go("topic", name=topic, key="k", **{"from": "oldest"})
@@ -260,4 +281,4 @@ def test_a_download_has_every_match_whole_and_text_stays_text(console: Console, 
     assert [line["value_encoding"] for line in lines[:4]] == ["json", "base64", "null", "text"]
     assert lines[0]["headers"] == [{"name": "h", "encoding": "text", "value": "v"}]
     rows = list(csv.DictReader(io.StringIO(download("CSV"))))
-    assert [row["value"] for row in rows[3:]] == ["'=1+1", "'007", "a;'=1+1;b\n'@c", *texts[3:]]
+    assert [row["value"] for row in rows[3:]] == ["'=1+1", "'007", "a;-5;'=F(1)\n@c", *texts[3:]]

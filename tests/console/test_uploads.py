@@ -51,13 +51,15 @@ def test_an_outage_of_the_store_shows_everywhere_and_clears(
     assert shown['dohle_remote_errors_total{operation="upload"}'] > 0
     wait("the lag and the backup age", lambda: tiered.metrics(port)['dohle_remote_upload_lag_seconds{topic="events"}'] and backup_age())
     console.go()
-    expect(console.page.locator(".verdict")).to_contain_text("Tiered storage fails for events: failed to write file://")
+    expect(console.page.locator(".verdict")).to_contain_text(
+        re.compile("Topics with errors in tiered storage: 1. events.*failed to write file://")
+    )
     console.go("nodes")
-    expect(console.rows("Tiered topics").locator("td")).to_have_text(["events", "977.3 KiB", "977.3 KiB", re.compile("^Error")])
+    expect(console.rows("Tiered topics").locator("td")).to_have_text(["events", "≈977.3 KiB", "≈977.3 KiB", re.compile("^Error")])
 
     for name in ("topics", "backup"):
         (tmp_path / f"{name}-away").rename(tmp_path / name)
     events.wait_until_tiered(20)
     wait("all is well again", lambda: "The cluster is well" in status() and "0 B waiting" in status() and not backup_age())
     console.page.reload()
-    expect(console.rows("Tiered topics").locator("td")).to_have_text(["events", re.compile(r"^1\.9"), "0 B", "OK"])
+    expect(console.rows("Tiered topics").locator("td")).to_have_text(["events", re.compile(r"^≈1\.9"), "0 B", "OK"])
