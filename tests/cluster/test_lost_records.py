@@ -51,7 +51,7 @@ def test_the_last_in_sync_replica_warns_when_it_starts_after_a_crash(tmp_path: P
     """No other replica runs, and the leader has committed without them."""
     cluster = own(DohleCluster(tmp_path, brokers=2, controllers=1, min_insync_replicas=1)).start()
     last, other = cluster.members.values()
-    cluster.create("t", assignment=[[last.id, other.id]])
+    cluster.create("t", assignment=[[last.id, other.id]], flush_policy="os")
     cluster.write("t", b"record")
     other.kill()
     cluster.wait("one replica is in sync", lambda: cluster.partitions("t", [last.id])[0].isr == {last.id})

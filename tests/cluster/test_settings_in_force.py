@@ -34,14 +34,14 @@ def alter(address: str, *arguments: str) -> None:
 def test_a_replicated_topic_shows_the_flush_policy_in_force(cluster: DohleCluster) -> None:
     cluster.create("single", assignment=[[1]], min_insync_replicas=1)
     cluster.create("replicated")
-    cluster.create("synced", flush_policy="commit")
+    cluster.create("unsynced", flush_policy="os")
     member, metrics = cluster.members[1], f"127.0.0.1:{free_port()}"
     member.stop()
     cluster.write_properties(member, metrics_listener=metrics)
     cluster.recover()
     with urllib.request.urlopen(f"http://{metrics}/metrics") as response:
         page = response.read().decode()
-    for topic, policy in (("single", "commit"), ("replicated", "os"), ("synced", "commit")):
+    for topic, policy in (("single", "commit"), ("replicated", "commit"), ("unsynced", "os")):
         assert f"flush.policy={policy}" in dohle("topics", "--bootstrap-server", member.address, "--describe", "--topic", topic).stdout
         assert f'dohle_flush_policy{{topic="{topic}",policy="{policy}"}} 1' in page
 

@@ -2,10 +2,13 @@
 
 import contextlib
 import time
+from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 
 from harness.cluster import WAIT_S, DohleCluster
+from harness.cluster_view import values
 from harness.journal import SMALL_JOURNAL_BYTES
 from harness.polling import poll
 from harness.power import CAN_BE_CUT, PowerCutDisk
@@ -99,9 +102,9 @@ def test_f12_one_disk_is_broken(tmp_path, own, rounds, calls):
 
 
 def test_f13_power_fails_on_one(tmp_path, own, rounds, request):
-    """The default policy of replicated topics: records lie in the memory of several machines, and one of them loses its own."""
+    """`flush.policy=os`: records lie in the memory of several machines, and one of them loses its own."""
     cluster, disks = with_disks(tmp_path, own)
-    stand, dice = Stand(cluster), chance(request)
+    stand, dice = Stand(cluster, flush_policy="os"), chance(request)
     for _ in range(2 * len(rounds)):
         number = dice.choice(list(cluster.members))
         disks[number].cut()
@@ -115,9 +118,9 @@ def test_f13_power_fails_on_one(tmp_path, own, rounds, request):
 
 
 def test_f13_power_fails_on_all_and_what_was_synced_is_there(tmp_path, own, rounds, request):
-    """`flush.policy=commit`: every acknowledged record is on the disks of all that were in sync."""
+    """The default policy: every acknowledged record is on the disks of all that were in sync."""
     cluster, disks = with_disks(tmp_path, own, log_journal_bytes=SMALL_JOURNAL_BYTES)
-    stand, dice = Stand(cluster, flush_policy="commit"), chance(request)
+    stand, dice = Stand(cluster), chance(request)
     for _ in range(2 * len(rounds)):
         time.sleep(dice.uniform(0.1, 0.5))
         # While ext4 gives up it may report a sync that it did not make: from here on no acknowledgement counts.
@@ -137,8 +140,29 @@ def test_f13_power_fails_on_all_and_what_was_synced_is_there(tmp_path, own, roun
     stand.judge()
 
 
+def test_f13_without_any_settings_power_fails_on_all_and_the_leader_never_returns(tmp_path: Path, own: Callable) -> None:
+    cluster, disks = with_disks(tmp_path, own, default_replication_factor=None, min_insync_replicas=None)
+    cluster.create("t", replicas=-1)
+    written = [f"{number:03}" for number in range(50)]
+    for value in written:
+        cluster.write("t", value.encode())
+    lost = cluster.leader("t")
+    for member in cluster.members.values():
+        member.pause()
+    for disk in disks.values():
+        disk.cut()
+    cluster.kill()
+    for disk in disks.values():
+        disk.remount()
+    others = [member.start(wait=False) for member in cluster.members.values() if member is not lost]
+    for member in others:
+        member.wait_until_ready()
+    cluster.write("t", b"after")
+    assert values(others[0].address, "t", 1) == [*written, "after"]
+
+
 def test_f13_power_fails_on_all_and_a_loss_is_reported(tmp_path, own):
-    """The default policy: a tail may be gone with all machines at once, and then a partition is marked, or stays without a leader."""
+    """`flush.policy=os`: a tail may be gone with all machines at once, and then a partition is marked, or stays without a leader."""
     cluster, disks = with_disks(tmp_path, own)
     cluster.create("t", 1, flush_policy="os")
     connection = Connection(cluster.leader("t"))

@@ -332,7 +332,7 @@ class DohleCluster(Cluster):
         return member
 
     def write_properties(self, member, **more):
-        """The file that the node is started with; `data` may have moved."""
+        """The file that the node is started with; `data` may have moved. A setting of `None` is left out."""
         broker, controller = f"PLAINTEXT://{member.address}", f"CONTROLLER://{member.host}:{self._quorum_ports.get(member.id)}"
         listeners = {"broker": [broker], "controller": [controller], "broker,controller": [broker, controller]}[member.roles]
         properties = {
@@ -351,7 +351,8 @@ class DohleCluster(Cluster):
         if "broker" in member.roles.split(","):
             properties |= {"advertised.listeners": broker, "inter.broker.listener.name": "PLAINTEXT"}
         member.folder.mkdir(parents=True, exist_ok=True)
-        (member.folder / "server.properties").write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
+        lines = (f"{key}={value}\n" for key, value in properties.items() if value is not None)
+        (member.folder / "server.properties").write_text("".join(lines))
 
 
 class KafkaCluster(Cluster):

@@ -42,23 +42,27 @@ def test_no_crash_while_a_node_is_down_for_its_upgrade_loses_a_record(cluster: D
 
 def test_no_crash_during_the_upgrade_loses_a_record_and_afterwards_two_nodes_are_enough(cluster: DohleCluster) -> None:
     create_topics(cluster)
+    topics = (*POLICIES, "t")
     written = []
     for number, member in cluster.members.items():
         assert finalized_level(cluster.bootstrap, "dohle.metadata") == 7
         restart(cluster, member, BINARY)
         written.append(f"stage {number}")
-        for policy in POLICIES:
-            cluster.write(policy, written[-1].encode())
+        for topic in topics:
+            cluster.write(topic, written[-1].encode())
+        # The old nodes do not sync `t`, which has the default policy.
+        assert number == 3 or not list(member.data.glob("*/durable"))
         cluster.kill()
         cluster.recover()
-        assert [values(cluster.bootstrap, policy, 1) for policy in POLICIES] == [written, written]
+        assert [values(cluster.bootstrap, topic, 1) for topic in topics] == [written] * 3
 
-    marks = [member.data / "commit-0" / "durable" for member in cluster.members.values()]
+    marks = [member.data / log / "durable" for member in cluster.members.values() for log in ("commit-0", "t-0")]
     cluster.wait("all synced logs have the durable mark", lambda: all(mark.exists() for mark in marks))
     assert finalized_level(cluster.bootstrap, "dohle.metadata") == 8
     assert not any((member.data / "os-0" / "durable").exists() for member in cluster.members.values())
     cluster.kill()
     for member in [cluster.members[number].start(wait=False) for number in (1, 2)]:
         member.wait_until_ready()
-    cluster.write("commit", b"without node 3")
-    assert values(cluster.bootstrap, "commit", 1) == [*written, "without node 3"]
+    for topic in ("commit", "t"):
+        cluster.write(topic, b"without node 3")
+        assert values(cluster.bootstrap, topic, 1) == [*written, "without node 3"]

@@ -194,7 +194,7 @@ fn state_of(shared: &Shared, name: &TopicPartition, partition: &PartitionDescrip
         replicas: replicas.collect(),
         replication_factor: settings.replicas,
         min_isr: settings.min_isr,
-        syncs_on_commit: settings.flush_policy.or(broker_policy).as_deref() == Some("commit"),
+        syncs_on_commit: settings.syncs_on_commit(broker_policy.as_deref()),
         lost_end: shared.lost_end(name),
     }
 }

@@ -25,17 +25,24 @@ pub(crate) struct Struck {
 }
 
 impl Durability {
+    /// Whether the flush policy is `commit`, which is the default.
+    pub(crate) fn syncs_on_commit(&self, broker_policy: Option<&str>) -> bool {
+        self.flush_policy
+            .as_deref()
+            .or(broker_policy)
+            .is_none_or(|policy| policy == "commit")
+    }
+
     /// Whether these faults can destroy all the copies that an acknowledgement guarantees.
     pub(crate) fn may_lose(&self, broker_policy: Option<&str>, struck: &Struck) -> bool {
-        let unsynced_copies_min = match self.flush_policy.as_deref().or(broker_policy) {
-            Some("commit") => None,
-            Some(_) => Some(self.min_isr),
-            // By default a replica that is alone syncs.
-            None => (self.replicas > 1).then_some(self.min_isr.max(2)),
-        };
         let brokers = struck.by_power_cut.union(&struck.by_disk_loss).count();
-        struck.by_disk_loss.len() >= self.min_isr || unsynced_copies_min.is_some_and(|copies| brokers >= copies)
+        struck.by_disk_loss.len() >= self.min_isr || (!self.syncs_on_commit(broker_policy) && brokers >= self.min_isr)
     }
+}
+
+/// The `min.insync.replicas` that the manual promises if it is set nowhere.
+pub(crate) fn default_min_isr(replicas: usize) -> usize {
+    if replicas >= 3 { 2 } else { 1 }
 }
 
 #[cfg(test)]
@@ -48,10 +55,11 @@ mod tests {
             (1, 1, None, 3, 0, false),
             (1, 1, Some("os"), 1, 0, true),
             (2, 1, None, 1, 0, false),
-            (2, 1, None, 2, 0, true),
+            (2, 1, None, 2, 0, false),
             (2, 1, Some("commit"), 0, 1, true),
             (3, 2, Some("commit"), 2, 1, false),
-            (3, 2, None, 1, 1, true),
+            (3, 2, None, 3, 1, false),
+            (3, 2, Some("os"), 1, 1, true),
             (3, 3, Some("interval"), 2, 0, false),
         ] {
             let topic = Durability {

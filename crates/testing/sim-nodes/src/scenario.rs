@@ -49,6 +49,7 @@ pub(crate) fn run(plan: &Plan) {
 fn builder(plan: &Plan, nodes: usize) -> ClusterBuilder {
     let mut builder = Cluster::builder(nodes)
         .short_intervals()
+        .default_min_isr()
         .log_dirs(plan.log_dirs.unwrap_or(1))
         .disk_bytes(1 << 30)
         .set("log.index.interval.bytes", "200");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use dohle_client::admin::topics::NewTopic;
 
 use crate::clients::Shared;
-use crate::durability::Durability;
+use crate::durability::{Durability, default_min_isr};
 use crate::plan::{Client, Operation};
 
 /// Keeps everything. It gains partitions, and groups consume it.
@@ -76,7 +76,7 @@ fn first_durability(shared: &Shared, name: &str) -> Durability {
         let min_isr = shared.cluster.setting("min.insync.replicas").and_then(|text| text.parse().ok());
         Durability {
             replicas,
-            min_isr: replicas.min(min_isr.unwrap_or(1)),
+            min_isr: replicas.min(min_isr.unwrap_or(default_min_isr(replicas))),
             flush_policy: None,
         }
     })
@@ -95,7 +95,9 @@ pub(crate) fn definition(shared: &Shared, name: &str) -> NewTopic {
         _ => {}
     }
     if let Some(topic) = shared.drawn_topics.get(name) {
-        set("min.insync.replicas", &topic.min_isr);
+        if topic.min_isr != default_min_isr(topic.replicas) || shared.cluster.setting("min.insync.replicas").is_some() {
+            set("min.insync.replicas", &topic.min_isr);
+        }
         topic.flush_policy.iter().for_each(|policy| set("flush.policy", policy));
     }
     if shared.cluster.is_tiered() {

@@ -13,6 +13,7 @@ fn with_brokers(count: usize) -> Cluster {
         .controllers(1)
         .brokers(count)
         .set("min.insync.replicas", "1")
+        .set("log.flush.policy", "os")
         .start()
 }
 
@@ -112,7 +113,7 @@ fn moved_records_survive_a_power_cut_of_all_new_replicas() {
 fn a_sole_source_keeps_syncing_so_that_its_move_can_be_cancelled() {
     simulate(|| {
         let cluster = with_brokers(3);
-        let partition = cluster.topic("t").on(&[2]).create();
+        let partition = cluster.topic("t").on(&[2]).set("flush.policy", "commit").create();
         cluster.stop(4);
         partition.start_move_to(&[3, 4]);
         partition.wait_for_isr(&[2, 3]);
@@ -197,7 +198,7 @@ fn a_killed_replica_sets_aside_what_it_committed_after_its_last_checkpoint() {
 #[test]
 fn the_offsets_of_a_transaction_are_as_durable_as_its_output() {
     simulate(|| {
-        let cluster = Cluster::start(3);
+        let cluster = Cluster::builder(3).set("log.flush.policy", "os").start();
         let input = cluster.topic("input").create();
         let output = cluster.topic("output").create();
         let producer = cluster.producer(&[("transactional.id", "copier")]);

@@ -20,7 +20,8 @@ fn two_nodes_restart_without_the_third_that_was_dead_before() {
     for loses_power in [false, true] {
         simulate(move || {
             let cluster = three_nodes();
-            let [busy, idle, empty] = ["busy", "idle", "empty"].map(|name| cluster.topic(name).on(&[3, 1, 2]).create());
+            let [busy, idle, empty] =
+                ["busy", "idle", "empty"].map(|name| cluster.topic(name).on(&[3, 1, 2]).set("flush.policy", "os").create());
             busy.write(0..50);
             idle.write(0..50);
             cluster.crash(3);
@@ -121,8 +122,8 @@ fn after_a_crash_of_all_only_a_synced_topic_goes_on_without_the_third_node() {
     for away in 1..=3 {
         simulate(move || {
             let cluster = three_nodes();
-            let synced = cluster.topic("synced").on(&[1, 2, 3]).set("flush.messages", "1").create();
-            let unsynced = cluster.topic("unsynced").on(&[1, 2, 3]).create();
+            let synced = cluster.topic("synced").on(&[1, 2, 3]).create();
+            let unsynced = cluster.topic("unsynced").on(&[1, 2, 3]).set("flush.policy", "os").create();
             synced.write(0..100);
             unsynced.write(0..100);
             cluster.nodes().for_each(|id| cluster.crash(id));

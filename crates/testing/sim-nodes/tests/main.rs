@@ -8,6 +8,7 @@ mod balancer;
 mod can_stop;
 mod clients;
 mod clocks;
+mod defaults;
 mod durability;
 mod elections;
 mod handover;

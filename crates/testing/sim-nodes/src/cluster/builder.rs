@@ -56,6 +56,7 @@ pub struct ClusterBuilder {
     racks: Vec<String>,
     is_tiered: bool,
     has_short_intervals: bool,
+    has_default_min_isr: bool,
     /// Each is for one node, or for all.
     settings: Vec<(Option<MachineId>, String, String)>,
 }
@@ -71,6 +72,7 @@ impl ClusterBuilder {
             racks: Vec::new(),
             is_tiered: false,
             has_short_intervals: false,
+            has_default_min_isr: false,
             settings: Vec::new(),
         }
     }
@@ -114,6 +116,12 @@ impl ClusterBuilder {
     /// Makes the nodes roll, clean, checkpoint and upload several times a minute, as in seeded runs.
     pub fn short_intervals(mut self) -> ClusterBuilder {
         self.has_short_intervals = true;
+        self
+    }
+
+    /// Leaves `min.insync.replicas` unset, if there are three or more brokers.
+    pub fn default_min_isr(mut self) -> ClusterBuilder {
+        self.has_default_min_isr = true;
         self
     }
 
@@ -209,8 +217,10 @@ impl ClusterBuilder {
             ("process.roles", &roles.join(",")),
             ("listeners", &listeners.join(",")),
             ("controller.quorum.voters", &voters.join(",")),
-            ("min.insync.replicas", &self.brokers.min(2).to_string()),
         ]);
+        if !self.has_default_min_isr || self.brokers < 3 {
+            add(&[("min.insync.replicas", &self.brokers.min(2).to_string())]);
+        }
         if let Some(prefix) = &cluster.store_prefix {
             add(&[
                 ("remote.log.storage.url", format!("s3://bucket/{prefix}").trim_end_matches('/')),

@@ -47,7 +47,7 @@ impl Plan {
             brokers,
             balancing: Balancing::draw(seed),
             flush_policy: random
-                .pick(&[None, None, None, None, Some("commit"), Some("interval"), Some("os")])
+                .pick(&[None, None, None, Some("os"), Some("commit"), Some("interval"), Some("os")])
                 .map(str::to_owned),
             topics: BTreeMap::new(),
             later_topics: BTreeMap::new(),

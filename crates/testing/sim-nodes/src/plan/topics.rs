@@ -72,11 +72,7 @@ impl Plan {
         }
         // The volume may have the only copy of what a power cut has taken from another broker. docs/reference/hazards.md lists that.
         if topic.replicas > 1 {
-            let is_synced = topic
-                .flush_policy
-                .as_ref()
-                .or(self.flush_policy.as_ref())
-                .is_some_and(|policy| policy == "commit");
+            let is_synced = topic.syncs_on_commit(self.flush_policy.as_deref());
             let without_power = self.struck().by_power_cut;
             return is_synced || without_power.iter().all(|id| unmounted.iter().all(|other| other == id));
         }
