@@ -218,7 +218,7 @@ fn changed_defaults(effective: &Properties, report: &mut Report) {
     };
     default(
         "log.flush.policy",
-        "a partition with one in-sync replica is synced before a write is acknowledged; Kafka leaves that to the operating system.",
+        "a write with acks=all is synced before it is acknowledged; Kafka leaves that to the operating system (os).",
     );
     default("log.index.interval.bytes", "65536 instead of 4096, for new index entries.");
 }
