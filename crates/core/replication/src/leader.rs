@@ -19,6 +19,7 @@ use crate::follower_state::FollowerState;
 use crate::isr::{InSyncReplica, Isr, IsrProposal, IsrState, Purpose};
 use crate::limits::{TAKEOVER_MS, UNREAD_APPENDS_MAX};
 use crate::mutant::{Mutant, mutant_is};
+pub(crate) use demotion::Demotion;
 use handover::Handover;
 pub use handover::ReplicationProgress;
 
@@ -63,7 +64,7 @@ impl Leader {
         me: BrokerId,
         assignment: &Assignment,
         rules: PartitionConfig,
-        demoted: Option<BrokerId>,
+        demotion: Option<Demotion>,
         high_watermark: Offset,
         log: LogEnd,
         now_ms: i64,
@@ -96,7 +97,7 @@ impl Leader {
             ack_timer: AckTimer::default(),
         };
         leader.set_replicas(assignment);
-        leader.set_demoted(demoted);
+        leader.set_demoted(demotion);
         leader.expect_demoted();
         leader.set_successor(assignment, now_ms);
         leader.advance();

@@ -26,6 +26,7 @@ mod isr;
 mod leader;
 pub mod limits;
 pub mod mutant;
+mod pace;
 mod partition;
 mod partition_view;
 pub mod pipeline;

@@ -71,6 +71,16 @@ pub const BACKLOG_CATCH_UP_MS: i64 = 2_000;
 /// A demoted follower may always lag by this many bytes of a partition, whatever its rate.
 pub const BACKLOG_BYTES_MIN: u64 = 1024;
 
+/// For this long, writes do not wait for a demoted follower that has kept up and then falls silent. A disk counts as hung after that.
+pub const BACKLOG_SILENCE_MS_MAX: i64 = 20_000;
+
+/// Meanwhile records may be committed this many times as fast as before, because loads vary.
+pub const BACKLOG_PACE_FACTOR: i64 = 2;
+
+/// A partition's pace is the mean over one to two of these periods, and over at least [`PACE_SPAN_MS_MIN`].
+pub const PACE_PERIOD_MS: i64 = 10_000;
+pub const PACE_SPAN_MS_MIN: i64 = 1_000;
+
 /// The maximum number of appends that a leader tracks separately for a demoted follower. It must be even.
 pub const BACKLOG_APPENDS_MAX: usize = 1024;
 

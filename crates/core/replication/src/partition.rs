@@ -10,9 +10,10 @@ use crate::effect::Effect;
 use crate::follower::Follower;
 use crate::follower_fetch::{FetchMode, FetchPosition, FetchResult, FetchToken, FollowerFetch, FollowerFetchResult, FollowerStep};
 use crate::isr::{IsrProposal, IsrState};
-use crate::leader::Leader;
+use crate::leader::{Demotion, Leader};
 use crate::limits::{HANDOVER_SEQUENCE_WAIT_MS, TAKEOVER_MS};
 use crate::mutant::{Mutant, mutant_is};
+use crate::pace::Pace;
 use crate::waiters::{ByteWaiters, OffsetWaiters, ParkedFetch, Reader, WaitKey};
 
 #[derive(Debug, Clone)]
@@ -36,6 +37,7 @@ pub struct Partition<P, F> {
     high_watermark: Offset,
     /// The slow broker that a leader keeps out of the ISR while enough other replicas are in sync.
     demoted: Option<BrokerId>,
+    pace: Pace,
     /// Until this time, requests of clients may be stuck at a leader that has failed.
     failover_ends_ms: i64,
     next_token: u64,
@@ -60,6 +62,7 @@ impl<P, F: ParkedFetch> Partition<P, F> {
             partition_epoch: -1,
             high_watermark,
             demoted: None,
+            pace: Pace::default(),
             failover_ends_ms: i64::MIN,
             next_token: 0,
             produces: OffsetWaiters::new(),
@@ -180,8 +183,9 @@ impl<P, F: ParkedFetch> Partition<P, F> {
 
     fn begin_epoch(&mut self, assignment: &Assignment, log: LogEnd, now_ms: i64, effects: &mut Vec<Effect<P, F>>) {
         self.high_watermark = self.high_watermark();
+        self.sample_pace(now_ms);
         if assignment.leader == self.me {
-            let mut leader = Leader::new(self.me, assignment, self.rules, self.demoted, self.high_watermark, log, now_ms);
+            let mut leader = Leader::new(self.me, assignment, self.rules, self.demotion(), self.high_watermark, log, now_ms);
             if let Role::Leader(before) = &self.role {
                 leader.acks_one_end = before.acks_one_end;
             }
@@ -336,9 +340,24 @@ impl<P, F: ParkedFetch> Partition<P, F> {
 
     pub(crate) fn set_demoted(&mut self, demoted: Option<BrokerId>) {
         self.demoted = demoted;
+        let demotion = self.demotion();
         if let Role::Leader(leader) = &mut self.role {
-            leader.set_demoted(demoted);
+            leader.set_demoted(demotion);
         }
+    }
+
+    fn demotion(&self) -> Option<Demotion> {
+        let records_per_minute = self.pace.records_per_minute();
+        self.demoted.map(|broker| Demotion {
+            broker,
+            records_per_minute,
+        })
+    }
+
+    /// Measures how fast records are committed. A follower does that too, because it may take over from a demoted leader.
+    pub(crate) fn sample_pace(&mut self, now_ms: i64) {
+        let high_watermark = self.high_watermark();
+        self.pace.sample(high_watermark, now_ms);
     }
 
     #[inline]

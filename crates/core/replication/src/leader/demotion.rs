@@ -12,6 +12,13 @@ use crate::backlog::Backlog;
 use crate::follower_state::FollowerState;
 use crate::limits::{COPIES_WITHOUT_DEMOTED_MIN, FOLLOWER_STALL_MS};
 
+/// The slow broker, and the pace at which the partition has recently committed records.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Demotion {
+    pub(crate) broker: BrokerId,
+    pub(crate) records_per_minute: i64,
+}
+
 impl Leader {
     /// Whether `id` is the slow follower to keep out of the ISR, and enough other replicas are in sync and keeping up without it.
     pub(super) fn can_spare(&self, id: BrokerId) -> bool {
@@ -33,12 +40,17 @@ impl Leader {
         }
     }
 
-    pub(crate) fn set_demoted(&mut self, demoted: Option<BrokerId>) {
+    pub(crate) fn set_demoted(&mut self, demotion: Option<Demotion>) {
+        let demoted = demotion.map(|it| it.broker);
+        let records_per_minute = demotion.map_or(0, |it| it.records_per_minute);
         if std::mem::replace(&mut self.demoted, demoted) == demoted {
+            if let Some(backlog) = &mut self.backlog {
+                backlog.records_per_minute = records_per_minute;
+            }
             return;
         }
         self.backlog = self.demoted_follower().map(|_| {
-            let mut backlog = Backlog::new(self.high_watermark, self.now_ms);
+            let mut backlog = Backlog::new(self.high_watermark, records_per_minute, self.now_ms);
             self.unread.iter().for_each(|(end, bytes)| backlog.on_append(*end, *bytes));
             Box::new(backlog)
         });

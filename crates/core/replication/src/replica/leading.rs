@@ -135,6 +135,7 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         now_ms: i64,
         active_epoch: impl Fn(BrokerId) -> Option<i64>,
     ) -> Option<Vec<Effect<P, F>>> {
+        self.role.sample_pace(now_ms);
         if self.replica_count < 2 || !self.is_leader() {
             return None;
         }
