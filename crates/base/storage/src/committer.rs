@@ -126,6 +126,8 @@ struct Shared {
     idle: Condvar,
     /// The end time and duration of the latest syncs that producers waited for.
     awaited: Mutex<VecDeque<(Instant, Duration)>>,
+    /// The long ones among them, until [`Committer::take_stalls`].
+    stalls: Mutex<Vec<(Instant, Duration)>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -192,6 +194,7 @@ impl Committer {
             urgent: Condvar::new(),
             idle: Condvar::new(),
             awaited: Mutex::default(),
+            stalls: Mutex::default(),
         };
         Committer { shared: Arc::new(shared) }
     }
@@ -249,6 +252,11 @@ impl Committer {
         let now = Instant::now();
         let recent = awaited.iter().filter(|(ended, _)| now.duration_since(*ended) <= window);
         recent.map(|(_, took)| *took).collect()
+    }
+
+    /// The end and the duration of each long sync that producers have waited for since the last call.
+    pub fn take_stalls(&self) -> Vec<(Instant, Duration)> {
+        std::mem::take(&mut *self.shared.stalls.lock())
     }
 
     pub fn has_failed(&self) -> bool {
@@ -363,6 +371,12 @@ impl Shared {
             awaited.pop_front();
         }
         awaited.push_back((started + took, took));
+        if took >= limits::STALLED_SYNC_MIN {
+            let mut stalls = self.stalls.lock();
+            if stalls.len() < limits::RECENT_SYNCS_MAX {
+                stalls.push((started + took, took));
+            }
+        }
     }
 
     /// The steps of [`Shared::run`] in a simulation, which may run other tasks between them. The scheduler's delays replace the pacing.

@@ -216,6 +216,9 @@ pub const TRUNCATION_SYNC_BYTES_MAX: u64 = 1 << 20;
 /// How many sync durations a log directory retains, to detect a slow disk.
 pub(crate) const RECENT_SYNCS_MAX: usize = 64;
 
+/// A sync that writes wait for counts as a stall of its disk from this length on.
+pub(crate) const STALLED_SYNC_MIN: Duration = Duration::from_millis(250);
+
 /// The copy size when truncated records are saved for the operator.
 pub const SET_ASIDE_STEP_BYTES: u64 = 1 << 20;
 

@@ -101,6 +101,12 @@ pub(crate) const SLOW_AFTER_MS: i64 = 20_000;
 /// A broker is demoted after it has delayed replication for this long without a break.
 pub(crate) const DEMOTE_AFTER_MS: i64 = 30_000;
 
+/// A disk stalls repeatedly after this many stalls within [`SLOW_AFTER_MS`] or more, if they add up to [`STALLED_MS_MIN`].
+pub(crate) const STALLS_MIN: usize = 3;
+
+/// The least total of those stalls, without the longest. It is a hundredth of the period that brokers report, so it shows in the p99.
+pub(crate) const STALLED_MS_MIN: i64 = 3_000;
+
 /// The maximum that one round adds to the time for which a broker has been slow, because a report covers only a few seconds.
 pub(crate) const SLOW_ROUND_MS_MAX: i64 = 5_000;
 

@@ -4,6 +4,8 @@
 //! the same append later than the other followers. Round trips, sync times and scheduling delays show the cause, and reveal a slow broker
 //! that follows no partition.
 
+mod stalls;
+
 use std::collections::BTreeMap;
 
 use dohle_protocol::messages::report_load::{FollowerDelay, ReportLoadRequest};
@@ -59,6 +61,8 @@ pub(crate) struct Outlier {
     pub(crate) message: String,
     /// Whether replicated writes wait for the broker for longer than its network distance explains.
     pub(crate) delays_replication: bool,
+    /// For how long the evidence shows that the broker has been slow; 0 if it covers only this round.
+    pub(crate) span_ms: i64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,6 +146,7 @@ impl<'a> Comparison<'a> {
             cause: cause.map_or(Cause::Unknown, |(cause, _)| cause),
             message: self.describe(id, margin, cause),
             delays_replication: self.delays_replication(id, margin, self.distance_ms(id, |_| true)),
+            span_ms: 0,
         })
     }
 

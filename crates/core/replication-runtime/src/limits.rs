@@ -292,6 +292,12 @@ pub(crate) const SPELL_REPORTED_MS_MIN: i64 = 1_000;
 /// The slow spells that a broker remembers, over all its followers.
 pub(crate) const SPELLS_MAX: usize = 512;
 
+/// The period whose disk stalls a broker reports to the balancer.
+pub(crate) const STALLS_WINDOW_MS: i64 = 300_000;
+
+/// Waits for a disk are one stall if they are at most this far apart. That also bounds the number of stalls in the window.
+pub(crate) const STALL_GAP_MS: i64 = 100;
+
 /// The period whose disk syncs `dohle status` shows.
 pub(crate) const OBSERVED_SYNCS_WINDOW: Duration = Duration::from_secs(60);
 

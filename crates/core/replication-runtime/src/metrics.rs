@@ -9,6 +9,7 @@ pub mod load_meter;
 mod open_transactions;
 pub(crate) mod replication;
 mod spells;
+mod stalls;
 pub(crate) mod strays;
 pub mod timings;
 pub(crate) mod traffic;

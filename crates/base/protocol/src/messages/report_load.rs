@@ -40,6 +40,24 @@ pub struct ReportLoadRequest {
     /// The bytes that the demoted broker lacks of the partitions that this one leads without it.
     #[field(tag = 7)]
     pub demoted_backlog_bytes: i64,
+    /// The stalls of the last `stalls_observed_ms`, the oldest first.
+    #[field(tag = 8)]
+    pub stalls: Vec<DiskStall>,
+    /// 0 if the broker does not record stalls.
+    #[field(tag = 9)]
+    pub stalls_observed_ms: i64,
+    /// The log directory of the latest stall.
+    #[field(tag = 10)]
+    pub stall_directory: String,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A period in which writes have waited for a disk of the reporting broker without a break.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct DiskStall {
+    pub ended_ago_ms: i64,
+    pub duration_ms: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

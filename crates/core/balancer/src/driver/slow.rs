@@ -107,12 +107,18 @@ impl SlowBrokers {
             .extend(current.clone().map(|report| (report.broker_id, report.demoted_backlog_bytes)));
         self.backlog_bytes.retain(|id, _| now.image.brokers().is_active(BrokerId(*id)));
         self.follow_starts(now);
+        let is_complete = current.clone().count() == now.image.brokers().iter().filter(|it| it.is_active()).count();
         let comparison = Comparison::new(current);
         for broker in now.image.brokers().iter() {
             let is_named = self.suspects.get(&broker.id).is_some_and(|it| it.named_with.is_some());
             let is_in_other_rack = |id| now.image.broker(BrokerId(id)).is_some_and(|other| other.rack != broker.rack);
             let is_catching_up = matches!(self.catching_up_since.get(&(broker.id, broker.epoch)), Some(Some(_)));
-            match comparison.evaluate(broker.id.0, margin(now, is_named), is_in_other_rack) {
+            let margin = margin(now, is_named);
+            let mut finding = comparison.evaluate(broker.id.0, margin, is_in_other_rack);
+            if is_complete && !matches!(finding, Finding::Slow(_)) {
+                finding = comparison.recurring_stalls(broker.id.0, margin).map_or(finding, Finding::Slow);
+            }
+            match finding {
                 Finding::Slow(_) if is_catching_up && !is_named => {}
                 Finding::Slow(outlier) => {
                     let suspect = self.suspects.entry(broker.id).or_insert_with(|| Suspect {
@@ -264,9 +270,9 @@ impl SlowBrokers {
 
 impl Suspect {
     fn add_round(&mut self, outlier: Outlier, round_ms: i64, now_ms: i64) {
-        self.slow_ms += round_ms;
+        self.slow_ms = outlier.span_ms.max(self.slow_ms + round_ms);
         self.delaying_ms = if outlier.delays_replication {
-            self.delaying_ms + round_ms
+            outlier.span_ms.max(self.delaying_ms + round_ms)
         } else {
             0
         };

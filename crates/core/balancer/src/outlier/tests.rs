@@ -148,6 +148,7 @@ fn a_distant_rack_is_slow_only_once_its_link_gets_worse() {
                   and other followers after 3 ms."
                 .to_owned(),
         delays_replication: true,
+        span_ms: 0,
     };
     assert_eq!(
         outliers(&[FAST, FAST, Delays { link_ms: 200, ..FAR }], SPREAD, true),

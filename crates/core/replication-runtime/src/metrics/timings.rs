@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::spells::Spells;
+use super::stalls::Stalls;
 use crate::limits::{OBSERVED_SYNCS_WINDOW, TIMING_INTERVAL, TIMING_WINDOW_MS};
 use crate::replica_node::ReplicaNode;
 
@@ -23,6 +24,7 @@ pub struct Timings {
     acks: Window<AckDelay>,
     scheduling_delays: Window<i64>,
     spells: Mutex<Spells>,
+    stalls: Mutex<Stalls>,
     demoted_backlog_bytes: AtomicI64,
 }
 
@@ -125,6 +127,7 @@ pub fn fill_in(node: &ReplicaNode, report: &mut ReportLoadRequest) {
     report.followers = timings.followers(now_ms);
     report.demoted_backlog_bytes = timings.demoted_backlog_bytes.load(Ordering::Relaxed);
     report.scheduling_delay_ms = timings.scheduling_delay_ms(now_ms).unwrap_or(0);
+    timings.stalls.lock().fill_in(now_ms, report);
     let directories = node.replicas.directories();
     let window = Duration::from_millis(TIMING_WINDOW_MS.unsigned_abs());
     let syncs = directories
@@ -152,13 +155,38 @@ pub fn syncs(node: &ReplicaNode) -> Vec<DirectorySyncs> {
     syncs.collect()
 }
 
-/// Samples the scheduling delay while there are other brokers, so that an idle sole broker sleeps. Returns when the quorum has stopped.
+/// Records the waits for disks since `last_ms`: long syncs, and calls that block while they hold a replica's lock. A stall that no write
+/// notices does not count, because a demotion would gain nothing.
+fn sample_stalls(node: &ReplicaNode, last_ms: i64) {
+    let now_ms = steady_ms();
+    let stalls = &node.services.timings.stalls;
+    stalls.lock().advance(now_ms);
+    let has_stuck_replica = || {
+        let topics = node.replicas.topics();
+        topics.iter().any(|topic| topic.replicas().any(|replica| replica.is_stuck()))
+    };
+    for directory in node.replicas.directories() {
+        for (ended, took) in directory.committer().take_stalls() {
+            let ended_ms = now_ms - millis(ended.elapsed());
+            stalls.lock().add(directory.path(), ended_ms - millis(took)..ended_ms);
+        }
+        let watchdog = directory.disk().watchdog();
+        if watchdog.is_stalled() && !watchdog.is_hung() && has_stuck_replica() {
+            stalls.lock().add(directory.path(), last_ms..now_ms);
+        }
+    }
+}
+
+/// Samples the scheduling delay and the disks' stalls while there are other brokers, so that an idle sole broker sleeps. Returns when the
+/// quorum has stopped.
 pub async fn sample(node: &ReplicaNode) {
     let mut versions = node.quorum.watch();
     while versions.wait_for(|version| version.image.brokers().len() > 1).await.is_ok() {
+        let last_ms = steady_ms();
         let due = Instant::now() + TIMING_INTERVAL;
         sleep_until(due).await;
         node.services.timings.add_scheduling_delay(steady_ms(), millis(due.elapsed()));
+        sample_stalls(node, last_ms);
     }
 }
 

@@ -86,6 +86,65 @@ fn hiccups_add_up_to_nothing() {
     }
 }
 
+/// A cluster in which the disks of these brokers stall `count` times, for `stall_ms` in each `period_ms`.
+fn with_stalls(ids: &[i32], count: i64, stall_ms: i64, period_ms: i64) -> World {
+    let mut world = with_slow_third("heal");
+    world.machine(3).delays = Delays::default();
+    let now_ms = world.now_ms;
+    for id in ids {
+        world.machine(*id).stalls_ms = (0..count).map(|index| (now_ms + index * period_ms, stall_ms)).collect();
+    }
+    world
+}
+
+fn assert_nobody_is_named(world: &mut World, case: &str) {
+    for _ in 0..70 {
+        world.run(1);
+        assert_eq!((named(world), demoted(world)), (vec![], None), "{case}");
+    }
+}
+
+#[test]
+fn a_disk_that_keeps_stalling_is_demoted_and_stays_so_between_its_stalls() {
+    for (stall_ms, period_ms, expected_s) in [(5_000, 11_000, 35), (1_000, 5_000, 35), (300, 2_000, 35), (5_000, 90_000, 185)] {
+        let mut world = with_stalls(&[3], 1_000, stall_ms, period_ms);
+        assert_eq!(seconds_until(&mut world, Some(3)), expected_s, "{stall_ms} in {period_ms}");
+        for _ in 0..100 {
+            world.run(1);
+            assert_eq!(demoted(&world), Some(3), "{stall_ms} in {period_ms}");
+        }
+        let message = world.status().slow_brokers[0].message.clone();
+        assert!(message.starts_with("Broker 3 has a disk that stalls: writes have waited for /data "));
+    }
+}
+
+#[test]
+fn a_demotion_ends_soon_after_the_stalls() {
+    let mut world = with_stalls(&[3], 4, 5_000, 11_000);
+    assert_eq!([Some(3), None].map(|expected| seconds_until(&mut world, expected)), [35, 80]);
+}
+
+#[test]
+fn one_incident_rare_hiccups_and_the_stalls_of_several_disks_blame_nobody() {
+    assert_nobody_is_named(&mut with_stalls(&[3], 1, 19_000, 0), "one stall");
+    assert_nobody_is_named(&mut with_stalls(&[3], 5, 2_000, 3_000), "one short series");
+    assert_nobody_is_named(&mut with_stalls(&[3], 100, 400, 60_000), "hiccups");
+    assert_nobody_is_named(&mut with_stalls(&[1, 2, 3], 100, 5_000, 11_000), "all disks");
+    assert_nobody_is_named(&mut with_stalls(&[2, 3], 100, 5_000, 11_000), "two disks");
+    let mut world = with_stalls(&[3], 3, 300, 30_000);
+    world.machine(3).stalls_ms.push((100_000, 19_000));
+    assert_nobody_is_named(&mut world, "one stall after hiccups");
+}
+
+#[test]
+fn a_broker_is_not_blamed_for_stalls_that_the_others_have_forgotten() {
+    let mut world = with_stalls(&[1, 2, 3], 100, 5_000, 11_000);
+    world.run(40);
+    let now_ms = world.now_ms;
+    [1, 2].into_iter().for_each(|id| world.machine(id).started_ms = now_ms);
+    assert_nobody_is_named(&mut world, "after restarts");
+}
+
 #[test]
 fn a_broker_that_catches_up_after_its_start_is_not_blamed_for_a_while() {
     for (catches_up, rounds) in [(true, 5), (false, 170)] {

@@ -19,7 +19,7 @@ use dohle_protocol::messages::balancer::{BalancerRequest, BalancerResponse};
 use dohle_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, CUT_SHORT, ReplicaReport, SyncedReplica};
 use dohle_protocol::messages::broker_registration::BrokerRegistrationRequest;
 use dohle_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use dohle_protocol::messages::report_load::{DirectoryLoad, Probe, ReplicaLoad, ReportLoadRequest};
+use dohle_protocol::messages::report_load::{DirectoryLoad, DiskStall, Probe, ReplicaLoad, ReportLoadRequest};
 use uuid::Uuid;
 
 use crate::outlier::tests::{Delays, measure};
@@ -47,6 +47,10 @@ pub(super) struct Machine {
     /// Whether copies to this broker make no progress, although its probes succeed.
     pub(super) is_stuck: bool,
     pub(super) delays: Delays,
+    /// The start and the duration of each stall of its disk, also of future ones.
+    pub(super) stalls_ms: Vec<(i64, i64)>,
+    /// When the broker began to record stalls.
+    pub(super) started_ms: i64,
     pub(super) has_checked_stop: bool,
     pub(super) foreign_percent: i64,
     /// The space that the broker reports as awaiting deletion. It is used only as part of `foreign_percent`.
@@ -70,7 +74,7 @@ pub(super) struct World {
     /// The traffic of each partition, in bytes per round.
     pub(super) traffic: BTreeMap<i32, i64>,
     soft: ControllerState,
-    now_ms: i64,
+    pub(super) now_ms: i64,
 }
 
 fn raw(ids: &[BrokerId]) -> Vec<i32> {
@@ -442,6 +446,17 @@ impl World {
             partitions.extend((!replicas.is_empty()).then_some(replicas));
         }
         measure(&mut report, &delays, &Vec::from_iter(partitions.iter().map(Vec::as_slice)));
+        let machine = &self.machines[&report.broker_id];
+        let stalls = machine.stalls_ms.iter().map(|&(began_ms, duration_ms)| DiskStall {
+            ended_ago_ms: self.now_ms - began_ms - duration_ms,
+            duration_ms,
+            ..Default::default()
+        });
+        report.stalls_observed_ms = (self.now_ms - machine.started_ms).min(300_000);
+        report.stalls = stalls
+            .filter(|it| (0..report.stalls_observed_ms).contains(&it.ended_ago_ms))
+            .collect();
+        report.stall_directory = "/data".to_owned();
         report
     }
 
