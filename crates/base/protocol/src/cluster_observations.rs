@@ -68,6 +68,9 @@ pub struct DirectoryReport {
     pub problem: Option<String>,
     /// Its largest entries apart from the replicas. Unless space is low or the request asks for history, only set-aside records are listed.
     pub contents: Vec<DirectoryContent>,
+    /// For how long its disk has completed neither a waiting call nor a probe.
+    #[field(tag = 0)]
+    pub silence_ms: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -13,7 +13,7 @@ mod watched_disk;
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, OnceLock, Weak};
 use std::thread::{self, JoinHandle, Thread};
@@ -52,6 +52,7 @@ pub struct Watchdog {
     dir: PathBuf,
     started: OnceLock<Started>,
     responsiveness: AtomicU8,
+    silence_ms: AtomicU64,
     is_abandoned: AtomicBool,
     has_responded: AtomicBool,
     /// Whether a call has returned an I/O error, which its caller may not have seen.
@@ -148,6 +149,7 @@ impl Watchdog {
             dir,
             started: OnceLock::new(),
             responsiveness: AtomicU8::new(Responsiveness::Responsive as u8),
+            silence_ms: AtomicU64::new(0),
             is_abandoned: AtomicBool::new(false),
             has_responded: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
@@ -193,6 +195,11 @@ impl Watchdog {
     /// Whether the disk is slow to respond, or hangs.
     pub fn is_stalled(&self) -> bool {
         self.responsiveness.load(Ordering::Acquire) != Responsiveness::Responsive as u8
+    }
+
+    /// For how long the disk has completed neither its oldest call nor a probe. It stops growing when the disk is abandoned.
+    pub fn silence(&self) -> Duration {
+        Duration::from_millis(self.silence_ms.load(Ordering::Relaxed))
     }
 
     pub fn is_hung(&self) -> bool {
@@ -403,6 +410,8 @@ fn watch(watchdog: &Weak<Watchdog>, config: WatchConfig) {
         }
         let has_old_calls = watchdog.has_old_calls();
         let before = std::mem::replace(&mut state, detector.tick(has_old_calls, probe.is_some()));
+        let silence_ms = detector.silent_ticks() * tick.as_millis() as u64;
+        watchdog.silence_ms.store(silence_ms, Ordering::Relaxed);
         if state != before {
             watchdog.change(before, state);
         }

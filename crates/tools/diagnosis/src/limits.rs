@@ -17,6 +17,9 @@ pub(crate) const SLOW_SYNC_MS: i64 = 500;
 /// The total time for which writes must have waited for a slow disk within a minute.
 pub(crate) const SLOW_SYNCS_TOTAL_MS: i64 = 15_000;
 
+/// A disk is reported as not responding when it has completed neither a waiting call nor a sync of one byte for this long.
+pub(crate) const DISK_SILENCE_MS: i64 = 4_000;
+
 /// No single disk is blamed if the median syncs of all disks are within this factor.
 pub(crate) const SIMILAR_SYNCS_FACTOR: i64 = 4;
 

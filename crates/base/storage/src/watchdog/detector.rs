@@ -40,6 +40,11 @@ impl Detector {
             Responsiveness::Responsive
         }
     }
+
+    /// For how many ticks neither the oldest call nor the probe has returned. On a disk that is only busy, one of them does.
+    pub(super) fn silent_ticks(&self) -> u64 {
+        self.call_ticks.min(self.probe_ticks)
+    }
 }
 
 #[cfg(test)]
@@ -60,6 +65,20 @@ mod tests {
         let mut detector = Detector::new(3);
         let hung_at = (1..1000).find(|tick| detector.tick(true, tick % 3 != 0) == Hung);
         assert_eq!(hung_at, Some(3 * DISK_CALL_TIMEOUTS_MAX));
+    }
+
+    #[test]
+    fn a_disk_is_silent_only_while_both_its_calls_and_its_probe_are() {
+        let longest_silence = |calls_return: bool, probes_return: bool| {
+            let mut detector = Detector::new(40);
+            let silences = (1..=20).map(|tick| {
+                detector.tick(!calls_return || tick % 3 != 0, !probes_return || tick % 3 != 0);
+                detector.silent_ticks()
+            });
+            silences.max()
+        };
+        let cases = [(false, false), (true, false), (false, true)];
+        assert_eq!(cases.map(|(calls, probes)| longest_silence(calls, probes)), [20, 2, 2].map(Some));
     }
 
     #[test]

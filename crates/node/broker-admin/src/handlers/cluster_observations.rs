@@ -58,6 +58,7 @@ pub(super) async fn directories(broker: &BrokerState, request: &ObservationReque
                 path: shown(directory.path()),
                 problem,
                 contents: broker.replica_node.contents_of(&directory, is_about_disks).await,
+                silence_ms: i64::try_from(directory.disk().watchdog().silence().as_millis()).unwrap_or(i64::MAX),
                 ..DirectoryReport::default()
             }
         });

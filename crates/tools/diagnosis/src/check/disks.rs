@@ -10,7 +10,7 @@ use indicatif::HumanBytes;
 
 use crate::advice::{Remedy, Step, shrink};
 use crate::findings::{DIRECTORY_OFFLINE, DISK_FULL, DISK_LOW, DISK_SILENT, Findings, Kind, Severity};
-use crate::limits::{DISK_CONTENT_BYTES_MIN, DISK_REMEDY_SHARE_MIN, STATUS_NAMED_MAX};
+use crate::limits::{DISK_CONTENT_BYTES_MIN, DISK_REMEDY_SHARE_MIN, DISK_SILENCE_MS, STATUS_NAMED_MAX};
 use crate::report::{Node, NodeState};
 use crate::snapshot::ClusterSnapshot;
 
@@ -32,6 +32,7 @@ pub(crate) struct Usage {
 }
 
 pub(super) fn check(snapshot: &ClusterSnapshot, node: &Node, findings: &mut Findings) {
+    let silent = check_silence(snapshot, node.id, findings);
     for dir in snapshot.log_dirs.get(&node.id).into_iter().flatten() {
         let name = || format!("node {}, {}", node.id, dir.path);
         let report = snapshot.directory_report(node.id, &dir.path);
@@ -48,7 +49,7 @@ pub(super) fn check(snapshot: &ClusterSnapshot, node: &Node, findings: &mut Find
         }
         let (Some(free), Some(total)) = (dir.usable_bytes.map(unsigned), dir.total_bytes.map(unsigned)) else {
             // Older servers never report their disk space.
-            if node.process.is_some() {
+            if node.process.is_some() && !silent.contains(&dir.path.as_str()) {
                 findings.add_for_node(&DISK_SILENT, node.id, || (name(), "it does not report its disk space".to_owned()));
             }
             continue;
@@ -68,6 +69,28 @@ pub(super) fn check(snapshot: &ClusterSnapshot, node: &Node, findings: &mut Find
         }
         findings.add_for_node(kind, node.id, || (name(), reason));
     }
+}
+
+/// Reports the log directories whose disk hangs, but that are not offline yet. Returns their paths.
+fn check_silence<'a>(snapshot: &'a ClusterSnapshot, id: i32, findings: &mut Findings) -> Vec<&'a str> {
+    let is_offline = |path: &str| {
+        let mut dirs = snapshot.log_dirs.get(&id).into_iter().flatten();
+        dirs.any(|dir| dir.path == path && !dir.error.is_none())
+    };
+    let reports = snapshot
+        .observations
+        .get(&id)
+        .into_iter()
+        .flat_map(|observed| &observed.directories);
+    let mut paths = Vec::new();
+    for report in reports.filter(|it| it.silence_ms >= DISK_SILENCE_MS && !is_offline(&it.path)) {
+        findings.add_for_node(&DISK_SILENT, id, || {
+            let reason = format!("it has not completed a sync for {} s", report.silence_ms / 1000);
+            (format!("node {id}, {}", report.path), reason)
+        });
+        paths.push(report.path.as_str());
+    }
+    paths
 }
 
 /// Whether the volume is full, or less than a tenth of it is free.
@@ -206,6 +229,37 @@ mod tests {
         snapshot.topic_settings.insert("t".to_owned(), settings.into());
         snapshot.protected_topics.extend((policy == "protected").then(|| "t".to_owned()));
         crate::check::check(&snapshot).findings[0].next("-b")
+    }
+
+    #[test]
+    fn a_disk_that_has_been_silent_for_seconds_is_a_fault_until_its_directory_is_offline() {
+        let faults = |silence_ms: i64, error: Option<ErrorCode>| {
+            let mut snapshot = snapshot(&[1], vec![]);
+            snapshot.observations.entry(1).or_default().directories.push(DirectoryReport {
+                path: "/d".to_owned(),
+                silence_ms,
+                ..DirectoryReport::default()
+            });
+            let dir = |error| LogDirDescription {
+                path: "/d".to_owned(),
+                error,
+                total_bytes: Some(GIB),
+                usable_bytes: Some(GIB),
+                replicas: Vec::new(),
+            };
+            snapshot.log_dirs.extend(error.map(|error| (1, vec![dir(error)])));
+            let findings = crate::check::check(&snapshot).findings;
+            let faults = findings.iter().filter(|it| it.kind.severity == Severity::Fault);
+            Vec::from_iter(faults.map(|it| format!("{}: {}", it.kind.name, it.named[0].reason)))
+        };
+        let silent = ["disk_silent: it has not completed a sync for 6 s"];
+        assert_eq!(faults(6_500, Some(ErrorCode::None)), silent);
+        assert_eq!(faults(6_500, None), silent, "DescribeLogDirs has timed out");
+        assert_eq!(faults(2_500, Some(ErrorCode::None)), [""; 0]);
+        assert_eq!(
+            faults(20_000, Some(ErrorCode::KafkaStorageError)),
+            ["directory_offline: its disk has failed"]
+        );
     }
 
     #[test]
