@@ -104,6 +104,24 @@ pub struct ClientTraffic {
     /// How old the timestamps of the latest batch were when it arrived: negative if they are in the future, or [`NO_TIMESTAMP`].
     #[field(tag = 0, default = NO_TIMESTAMP)]
     pub timestamp_age_ms: i64,
+    /// How a producer has sent its requests in the last seconds. It has at most one entry, and none for an idle producer.
+    #[field(tag = 5)]
+    pub windows: Vec<ProducerWindow>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// Kafka's producers stop sending at this many requests in flight on a connection, by default and with idempotence.
+pub const REQUESTS_IN_FLIGHT_MAX: u32 = 5;
+
+/// A producer's use of its requests in flight, on one connection.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct ProducerWindow {
+    /// The share of the time in which it had exactly [`REQUESTS_IN_FLIGHT_MAX`].
+    pub full_percent: i32,
+    pub requests_per_second: i64,
+    pub mean_batch_bytes: i64,
+    pub largest_batch_bytes: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

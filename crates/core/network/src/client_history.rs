@@ -19,6 +19,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod window;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -41,6 +42,8 @@ use problems::Problem;
 pub(crate) use report::Viewer;
 use table::Table;
 use traffic::Traffic;
+pub(crate) use window::WindowMeter;
+pub use window::WindowUse;
 
 use crate::limits;
 
@@ -76,6 +79,7 @@ impl ClientHistory {
     /// Moves a connection's counts since the last call into the history.
     pub(crate) fn collect(&mut self, activity: &mut Activity, now_ms: i64) {
         let (since_ms, counts) = activity.take_counts();
+        let window = std::mem::take(&mut activity.window);
         let Some(client) = &activity.client else { return };
         for of_topic in counts.chunk_by(|one, next| one.topic_id == next.topic_id && one.is_read() == next.is_read()) {
             let first = &of_topic[0];
@@ -87,6 +91,9 @@ impl ClientHistory {
                 continue;
             }
             traffic.timestamp_age_ms = Some(first.timestamp_age_ms);
+            if let Some(summary) = window.summary(of_topic) {
+                traffic.window = Some((now_ms, summary));
+            }
             self.partitions.add(of_topic, client, since_ms);
             // Retention deletes whole segments, so an old record among current ones is safe.
             if of_topic.iter().all(|count| count.are_all_expired) {

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::audit;
 use crate::client_history::{
-    Activity, Cause, Client, ClientHistory, ConnectionFailure, ErrorCounts, TopicNames, Transfer, Viewer, shortened,
+    Activity, Cause, Client, ClientHistory, ConnectionFailure, ErrorCounts, TopicNames, Transfer, Viewer, WindowUse, shortened,
 };
 use crate::limits::{CLIENT_SLOT_MS, COLLECTED_AT_ONCE_MAX, SHORT_CONNECTION_MS};
 use crate::quotas::Meter;
@@ -45,6 +45,11 @@ impl TransferCounter<'_> {
         if !self.activity.try_add(transfer) {
             self.insert(transfer);
         }
+    }
+
+    #[inline]
+    pub fn add_window_use(&mut self, window: WindowUse) {
+        self.activity.window.add(window);
     }
 
     /// Runs once per partition in each time slot, so that is also how often the audit log is consulted.

@@ -17,7 +17,7 @@ mod response;
 mod sasl;
 
 pub use authorization::{AuthorizationOutcome, Authorize, Authorizer, ClientAuthorizer, Completion, delegation_tokens};
-pub use client_history::{Cause, ConnectionFailure, ErrorCounts, ResourceNames, TopicNames, Transfer};
+pub use client_history::{Cause, ConnectionFailure, ErrorCounts, ResourceNames, TopicNames, Transfer, WindowUse};
 pub use client_observer::{ClientObserver, TransferCounter};
 pub use dohle_auth::Groups;
 pub use metrics::{ClientKind, Latencies, ListenerMetrics, RequestMetrics, RequestSummary, ServerMetrics, Stages};

@@ -152,6 +152,12 @@ pub(crate) const CLIENT_SLOT_MS: i64 = 5_000;
 pub(crate) const CLIENT_SLOTS: usize = 12;
 pub(crate) const CLIENT_WINDOW_MS: i64 = CLIENT_SLOT_MS * CLIENT_SLOTS as i64;
 
+/// The time between two Produce requests counts up to this length, so that a pause or a stall does not hide how a producer sends.
+pub(crate) const WINDOW_STEP_MS_MAX: u64 = 1_000;
+
+/// A producer's use of its requests in flight is reported once it has been sending for this long within a time slot.
+pub(crate) const WINDOW_OBSERVED_MS_MIN: u64 = 2_000;
+
 /// The client history truncates client ids, users and resource names to this length.
 pub(crate) const OBSERVED_NAME_BYTES_MAX: usize = 249;
 pub(crate) const OBSERVED_SOFTWARE_BYTES_MAX: usize = 48;

@@ -40,7 +40,7 @@ mod tests {
         let mut end = Offset(7_000);
         let paces = Vec::from_iter((0..60).map(|second| {
             pace.sample(end, second * 1_000);
-            end = end + if second < 30 { 100 } else { 1 };
+            end += if second < 30 { 100 } else { 1 };
             pace.records_per_minute()
         }));
         assert_eq!([0, 1, 30, 50].map(|second| paces[second]), [0, 6_000, 6_000, 60]);

@@ -21,6 +21,7 @@ mod quorum;
 pub(crate) mod sample;
 mod slow;
 pub(crate) mod slow_writes;
+mod sync_limit;
 mod tiering;
 mod transactions;
 pub(crate) mod writes;
@@ -42,6 +43,7 @@ pub(crate) fn check_about(snapshot: &ClusterSnapshot, subject: Option<Subject>) 
     let writability = partitions::check(snapshot, &nodes, &mut findings);
     let slow_brokers = slow::check(snapshot, &mut findings);
     slow_writes::check(snapshot, &slow_brokers, &mut findings);
+    sync_limit::check(snapshot, &mut findings);
     fault_tolerance::check(snapshot, &mut findings);
     if let Some(state) = &snapshot.balancer {
         balancer::check(state, &mut findings);

@@ -20,6 +20,22 @@ pub(crate) const SLOW_SYNCS_TOTAL_MS: i64 = 15_000;
 /// A disk is reported as not responding when it has completed neither a waiting call nor a sync of one byte for this long.
 pub(crate) const DISK_SILENCE_MS: i64 = 4_000;
 
+/// A producer is limited by its requests in flight if it has the maximum for this share of the time.
+pub(crate) const WINDOW_FULL_PERCENT_MIN: i32 = 50;
+
+/// Records are queued in a producer if they are older on arrival than this many response times, and [`QUEUED_MS_MIN`].
+pub(crate) const QUEUED_RESPONSES_MIN: i64 = 2;
+pub(crate) const QUEUED_MS_MIN: i64 = 50;
+
+/// A producer's batches are full if their mean size is this share of the largest.
+pub(crate) const FULL_BATCH_PERCENT_MIN: i64 = 66;
+
+/// Larger batches are not advised from this size on, which is half of the default `max.message.bytes`.
+pub(crate) const LARGE_BATCH_BYTES: i64 = 512 << 10;
+
+/// Syncs explain a response time of up to this many of them. A write waits for about three, and reported times are rounded down.
+pub(crate) const SYNCS_PER_RESPONSE_MAX: i64 = 6;
+
 /// No single disk is blamed if the median syncs of all disks are within this factor.
 pub(crate) const SIMILAR_SYNCS_FACTOR: i64 = 4;
 

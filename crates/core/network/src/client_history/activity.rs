@@ -5,7 +5,7 @@ use std::sync::Arc;
 use dohle_protocol::client_observations::NO_TIMESTAMP;
 use dohle_protocol::id::TopicId;
 
-use super::Client;
+use super::{Client, WindowUse};
 use crate::limits::{CLIENT_SLOT_MS, CONNECTION_COUNTS_MAX, DENIALS_PER_SLOT_MAX};
 
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +45,8 @@ pub(super) struct Count {
     pub(super) written_partition: Option<i32>,
     pub(super) bytes: u64,
     pub(super) records: u64,
+    pub(super) batches: u64,
+    pub(super) largest_batch_bytes: u64,
     /// The age of the latest batch's timestamp.
     pub(super) timestamp_age_ms: i64,
     pub(super) are_all_expired: bool,
@@ -65,6 +67,8 @@ pub(crate) struct Activity {
     /// The client that sent the latest Produce or Fetch.
     pub(crate) client: Option<Client>,
     pub(crate) has_new_producer: bool,
+    /// The Produce requests since the last collection.
+    pub(crate) window: WindowUse,
     /// Whether the connection is queued to have its counts moved into the broker's client history.
     pub(crate) is_listed: bool,
     /// When the oldest entry of `counts` was created.
@@ -83,6 +87,8 @@ impl Activity {
         let count = &mut self.counts[index];
         count.bytes += transfer.bytes;
         count.records += transfer.records;
+        count.batches += 1;
+        count.largest_batch_bytes = count.largest_batch_bytes.max(transfer.bytes);
         count.timestamp_age_ms = transfer.timestamp_age_ms;
         count.are_all_expired &= transfer.is_expired;
         true
@@ -99,6 +105,8 @@ impl Activity {
             written_partition: transfer.written_partition,
             bytes: transfer.bytes,
             records: transfer.records,
+            batches: 1,
+            largest_batch_bytes: transfer.bytes,
             timestamp_age_ms: transfer.timestamp_age_ms,
             are_all_expired: transfer.is_expired,
         };

@@ -1,6 +1,6 @@
 //! The rate at which one client writes to a topic, or reads from it.
 
-use dohle_protocol::client_observations::{ClientTraffic, NO_TIMESTAMP};
+use dohle_protocol::client_observations::{ClientTraffic, NO_TIMESTAMP, ProducerWindow};
 use dohle_protocol::observations::HISTORY_MS;
 
 use super::recent::{Recent, signed, span_ms};
@@ -17,6 +17,8 @@ pub(super) struct Traffic {
     peak: (u64, i64),
     /// The age of the timestamp of a recently written batch.
     pub(super) timestamp_age_ms: Option<i64>,
+    /// The latest summary of how a producer sends, and its time.
+    pub(super) window: Option<(i64, ProducerWindow)>,
 }
 
 impl Weighted for Traffic {
@@ -37,12 +39,14 @@ impl Traffic {
         }
     }
 
-    /// A [`ClientTraffic`] with only the rates and the age of the timestamps set.
+    /// A [`ClientTraffic`] with only the measurements set.
     pub(super) fn rates(&self, now_ms: i64) -> ClientTraffic {
         let span_ms = span_ms(self.since_ms, now_ms).unsigned_abs();
         // Round up, so that an active client never shows a rate of zero.
         let rate = |recent: &Recent| signed(recent.sum(now_ms).saturating_mul(1_000).div_ceil(span_ms));
+        let windows = self.window.iter().filter(|(at_ms, _)| now_ms - at_ms <= 3 * CLIENT_SLOT_MS);
         ClientTraffic {
+            windows: windows.map(|(_, window)| window.clone()).collect(),
             bytes_per_second: rate(&self.bytes),
             records_per_second: rate(&self.records),
             peak_bytes_per_second: (signed(self.peak.0) / (CLIENT_SLOT_MS / 1_000)).max(rate(&self.bytes)),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dohle_metadata::topic_name;
-use dohle_network::{HandlerResponse, RequestContext};
+use dohle_network::{HandlerResponse, RequestContext, WindowUse};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::batch::BatchHeader;
 use dohle_protocol::id::{LeaderEpoch, TopicId};
@@ -48,7 +48,7 @@ const LEADER_HINTS_FROM: i16 = 10;
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: ProduceRequest) -> HandlerResponse<ProduceResponse> {
     let in_flight = ctx.connection.produce_requests.begin(ctx.request_bytes, ctx.begun);
     let mut append_guard = ctx.connection.appends.wait_for_earlier_appends().await;
-    let mut produce = Produce::new(broker, ctx, &request, in_flight.pattern);
+    let mut produce = Produce::new(broker, ctx, &request, in_flight.pattern, in_flight.window);
     let mut responses = produce.append_all(request.topic_data);
     // A batch waits for the schema registry at most once, and may need transaction verification both before and after that.
     while !produce.unverified.is_empty() || !produce.awaiting_lookup.is_empty() {
@@ -123,10 +123,18 @@ struct Produce<'a> {
     charged_client: Option<Box<ClientKey>>,
     /// Whether the request is the first one of its producer on this connection, and not transactional.
     may_be_throttled: bool,
+    /// The request's use of the client's window, until it is counted with the first batch.
+    window: Option<WindowUse>,
 }
 
 impl Produce<'_> {
-    fn new<'a>(broker: &'a Arc<BrokerState>, ctx: &'a RequestContext, request: &ProduceRequest, sender: SendPattern) -> Produce<'a> {
+    fn new<'a>(
+        broker: &'a Arc<BrokerState>,
+        ctx: &'a RequestContext,
+        request: &ProduceRequest,
+        sender: SendPattern,
+        window: WindowUse,
+    ) -> Produce<'a> {
         let zstd_allowed = ctx.api_version >= ZSTD_FROM;
         let is_v2 = ctx.api_version >= verification::TRANSACTION_V2_FROM;
         let context = match Acks::try_from(request.acks) {
@@ -172,6 +180,7 @@ impl Produce<'_> {
             next_position: 0,
             charged_client: None,
             may_be_throttled: false,
+            window: Some(window),
         }
     }
 

@@ -8,14 +8,18 @@ use super::Produce;
 
 impl Produce<'_> {
     #[inline]
-    pub(super) fn observe(&self, replica: &LocalReplica, batch: &ProducedBatch) {
+    pub(super) fn observe(&mut self, replica: &LocalReplica, batch: &ProducedBatch) {
         let (broker, ctx) = (self.broker, self.ctx);
         broker.kafka_counters.count_batch(&replica.topic);
         if broker.senders.is_watched() {
             let client_id = ctx.client_id.as_deref().unwrap_or_default();
             broker.senders.note(client_id, ctx.connection.peer_addr.ip(), &replica.topic, batch);
         }
-        broker.client_observer.counter(ctx).add(Transfer {
+        let mut counter = broker.client_observer.counter(ctx);
+        if let Some(window) = self.window.take() {
+            counter.add_window_use(window);
+        }
+        counter.add(Transfer {
             topic_id: replica.topic_id,
             topic: &replica.topic,
             written_partition: Some(replica.partition.0),
