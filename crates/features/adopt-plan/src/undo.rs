@@ -40,6 +40,7 @@ impl<'a> Changes<'a> {
         };
         changes.check_cluster();
         changes.check_topics();
+        changes.check_default_min_isr();
         changes.check_share_groups();
         changes.check_acls();
         changes
@@ -69,6 +70,17 @@ impl<'a> Changes<'a> {
         for acl in self.image.acls().iter() {
             self.report
                 .extend(crate::acls::for_kafka(acl, self.plan.release, self.adopted.acls().contains(acl)));
+        }
+    }
+
+    fn check_default_min_isr(&mut self) {
+        let raised = self.image.topics().iter().filter(|topic| topic.default_min_isr() > 1).count();
+        if raised > 0 {
+            let text = format!(
+                "min.insync.replicas: where it is not set, it falls from 2 to Kafka's 1 for {} created since the adoption.",
+                counted(raised, "topic")
+            );
+            self.report.push(Finding::changed("defaults", text));
         }
     }
 

@@ -313,3 +313,27 @@ fn the_positions_of_share_groups_are_a_loss_before_kafka_4_1() {
         assert_eq!(names(&undo::kraft(&plan, &plan.image(), (2, 2)).report, Severity::Lost), lost);
     }
 }
+
+#[test]
+fn the_return_names_the_default_minimum_that_kafka_lacks() {
+    let plan = Plan::new(&kraft_cluster());
+    let mut image = plan.image();
+    let is_named = |image: &ClusterImage| names(&undo::kraft(&plan, image, (2, 2)).report, Severity::Changed).contains(&"defaults");
+    assert!(!is_named(&image));
+    let topic = TopicRecord {
+        name: "new".to_owned(),
+        topic_id: Uuid::from_u128(1000),
+        raises_min_isr: true,
+        ..Default::default()
+    };
+    let partition = PartitionRecord {
+        topic_id: topic.topic_id,
+        replicas: vec![1, 2, 3],
+        isr: vec![1],
+        leader: 1,
+        ..Default::default()
+    };
+    image.apply(&topic.into());
+    image.apply(&partition.into());
+    assert!(is_named(&image));
+}
