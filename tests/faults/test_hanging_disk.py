@@ -87,6 +87,25 @@ def test_the_other_directory_keeps_working_and_the_hung_one_comes_back(tmp_path:
     stand.judge()
 
 
+def test_status_names_a_disk_that_hangs_long_before_its_timeout(tmp_path: pathlib.Path, own: Own) -> None:
+    disk = own(PowerCutDisk(tmp_path / "disk").mount())
+    cluster = own(DohleCluster(tmp_path / "cluster", brokers=1))
+    node = cluster.members[1]
+    node.data = disk.mount_point / "data"
+    cluster.write_properties(node, log_dir_io_timeout_ms=600_000)
+    stand = Stand(cluster.start(), per_second=100, replicas=1, min_insync_replicas=1)
+
+    def names_the_disk() -> bool:
+        report = status(cluster)
+        return report.returncode == 1 and f"node 1, {node.data}: it has not completed a sync" in report.stdout
+
+    with frozen(disk):
+        cluster.wait("status names the disk", names_the_disk, 60)
+    cluster.wait("status finds no fault", lambda: status(cluster).returncode == 0, 60)
+    stand.flow(50)
+    stand.judge()
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("policy", ["os", "commit"])
 def test_a_single_node_goes_on_after_each_snapshot_of_its_second_disk(tmp_path: pathlib.Path, own: Own, policy: str) -> None:

@@ -21,7 +21,7 @@ use crate::pace::MINUTE_MS;
 enum Grant {
     /// The follower was keeping up at `from`, and has confirmed nothing since. The grant grows with the time.
     Silent { from: Offset, records_per_minute: i64 },
-    /// The follower works off its backlog. The grant advances half as fast, so the backlog shrinks, but writes never stop.
+    /// The follower works off its backlog. The grant advances half as fast, so the backlog shrinks while writes go on.
     CatchingUp { end: Offset },
 }
 

@@ -72,6 +72,16 @@ impl Stage {
         self.write(seconds, Fault::Link, &[])
     }
 
+    /// Writes for some periods of eight seconds, each of which begins with a stall of these brokers' disks. Returns the longest latency.
+    fn write_through_stalls(&self, periods: usize, on: &[MachineId]) -> Duration {
+        let latencies = (0..periods).flat_map(|_| {
+            on.iter()
+                .for_each(|id| self.cluster.inject(*id, NodeFault::SlowDisk(2_000), secs(1)));
+            self.write_without_fault(8)
+        });
+        latencies.max().unwrap()
+    }
+
     /// The kinds of all findings but notices, each with its first case.
     fn findings(&self) -> Vec<String> {
         let status = self.cluster.status();
@@ -138,6 +148,66 @@ fn writes_stop_waiting_for_a_slow_disk_unless_demotion_is_off() {
 #[test]
 fn writes_stop_waiting_for_a_starved_cpu_unless_demotion_is_off() {
     check_against_off(Fault::Cpu, "is short of CPU");
+}
+
+#[test]
+fn writes_stop_waiting_for_a_disk_that_keeps_stalling_and_go_on_when_another_broker_stops() {
+    for demotes in [true, false] {
+        simulate(move || {
+            let stage = Stage::new(3, demotes);
+            stage.write_without_fault(10);
+            stage.write_through_stalls(8, &[SLOW]);
+            let longest = stage.write_through_stalls(4, &[SLOW]);
+            assert!(
+                if demotes { longest < millis(200) } else { longest > secs(1) },
+                "{demotes}: {longest:?}"
+            );
+            assert_contains(&stage.findings().join("\n"), "node_slow: node 3: Broker 3 has a disk that stalls");
+            stage.cluster.inject(1, NodeFault::Shutdown, secs(100));
+            let longest = stage.write_through_stalls(3, &[SLOW]);
+            assert!(longest < secs(8), "{demotes}: {longest:?}");
+            stage.wait_for_isrs(&[2, 3]);
+        });
+    }
+}
+
+#[test]
+fn one_stall_and_the_stalls_of_all_disks_blame_no_broker() {
+    simulate(|| {
+        let stage = Stage::new(3, true);
+        stage.write_without_fault(10);
+        assert!(stage.write_through_stalls(1, &[SLOW]) > millis(500));
+        stage.write_without_fault(40);
+        stage.write_through_stalls(10, &[1, 2, 3]);
+        assert!(!stage.history().contains("slow"), "{}", stage.history());
+    });
+}
+
+#[test]
+fn a_producer_is_advised_to_raise_its_batch_size_only_while_syncs_limit_it() {
+    simulate(|| {
+        let stage = Stage::new(3, true);
+        stage
+            .cluster
+            .brokers()
+            .for_each(|id| stage.cluster.inject(id, NodeFault::SlowDisk(100), secs(100)));
+        let record = || stage.partitions[0].record(&"x".repeat(1_000));
+        let explain = |client: &str| stage.cluster.dohle(&format!("explain client {client}")).success();
+        // The same load of 500 KB/s is too much for five default batches per sync, but not for larger ones.
+        for (client, batch_size, is_limited) in [("small", "16384", true), ("large", "524288", false)] {
+            let producer = stage.cluster.producer(&[("client.id", client), ("batch.size", batch_size)]);
+            for _ in 0..110 {
+                (0..50).for_each(|_| drop(block_on(producer.send(record())).unwrap()));
+                sleep(millis(100));
+            }
+            let explanation = explain(client);
+            assert_eq!(
+                explanation.contains("Next: raise the producer's batch.size"),
+                is_limited,
+                "{explanation}"
+            );
+        }
+    });
 }
 
 #[test]
