@@ -104,6 +104,9 @@ pub struct ClientTraffic {
     /// How old the timestamps of the latest batch were when it arrived: negative if they are in the future, or [`NO_TIMESTAMP`].
     #[field(tag = 0, default = NO_TIMESTAMP)]
     pub timestamp_age_ms: i64,
+    /// The [isolation level](crate::group_observations::isolation) of a consumer's latest fetch.
+    #[field(tag = 1)]
+    pub isolation: i8,
     /// How a producer has sent its requests in the last seconds. It has at most one entry, and none for an idle producer.
     #[field(tag = 5)]
     pub windows: Vec<ProducerWindow>,

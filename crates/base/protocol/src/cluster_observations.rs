@@ -1,6 +1,7 @@
 //! The observations about brokers, partitions and log directories: see [`crate::observations`].
 
 use crate::Message;
+use crate::client_observations::ObservedClient;
 use crate::wire::TaggedFields;
 
 /// Stands in [`ClusterEvent::message`] for the partitions or topics that the event concerns.
@@ -32,6 +33,71 @@ pub struct ClusterEvent {
     pub partition: i32,
     /// The number of affected partitions or topics.
     pub count: i64,
+    /// The group whose settings have changed.
+    #[field(tag = 0)]
+    pub group: Option<String>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A client whose request has changed the metadata. Only the broker that has received the request knows it.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct ChangeAuthor {
+    /// The [`ClusterEvent::kind`] of the change.
+    pub kind: String,
+    /// The name of the topic or group, or the id of the broker. Empty for quotas and for the default of all brokers.
+    pub resource: String,
+    /// The change lies after this offset of the metadata log, and not after `last_offset`.
+    pub after_offset: i64,
+    pub last_offset: i64,
+    pub client: ObservedClient,
+    /// The broker has created the topic because the client needed it.
+    pub is_automatic: bool,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// The address that the broker gives to the clients of a listener.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct AdvertisedListener {
+    pub name: String,
+    /// Empty if each client gets the address at which it has reached the broker.
+    pub host: String,
+    pub port: i32,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// The partitions that one replication throttle of the broker holds back. They share its rate.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct ThrottledReplicas {
+    /// `leader.replication.throttled.rate` or `follower.replication.throttled.rate`.
+    pub setting: String,
+    pub bytes_per_second: i64,
+    pub topics: Vec<ThrottledTopic>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct ThrottledTopic {
+    pub topic: String,
+    /// Ascending.
+    pub partitions: Vec<i32>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// The aborted transactions in a partition's local log.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct PartitionAborts {
+    pub topic: String,
+    pub partition: i32,
+    pub transactions: i64,
+    /// The producer of the latest one, its first offset, and the offset of its marker.
+    pub producer_id: i64,
+    pub first_offset: i64,
+    pub last_offset: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

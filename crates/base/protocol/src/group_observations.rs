@@ -18,6 +18,31 @@ pub mod problem {
     pub const MISSED_RECORDS: &str = "group_missed_records";
 }
 
+/// The kind of the event in which a client outside a group has set its offsets.
+pub const OFFSETS_RESET: &str = "offsets_reset";
+/// The kind of the event in which a client has deleted offsets, or their whole group.
+pub const OFFSETS_DELETED: &str = "offsets_deleted";
+
+/// The bits of a set of isolation levels. No bit is set if the level is unknown.
+pub mod isolation {
+    pub const READ_UNCOMMITTED: i8 = 1;
+    pub const READ_COMMITTED: i8 = 2;
+
+    pub fn of(is_read_committed: bool) -> i8 {
+        if is_read_committed { READ_COMMITTED } else { READ_UNCOMMITTED }
+    }
+
+    /// The value of `isolation.level`, or `mixed`.
+    pub fn name(levels: i8) -> Option<&'static str> {
+        match levels {
+            0 => None,
+            READ_UNCOMMITTED => Some("read_uncommitted"),
+            READ_COMMITTED => Some("read_committed"),
+            _ => Some("mixed"),
+        }
+    }
+}
+
 /// Something that is wrong with a group at present.
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(flexible = "0+")]
@@ -38,6 +63,9 @@ pub struct GroupProblem {
     /// The partition of `topic` in which the group has stalled, or -1.
     #[field(tag = 10, default = -1)]
     pub partition: i32,
+    /// The missed records were still in the log when the group skipped them.
+    #[field(tag = 20)]
+    pub is_only_skipped: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -51,10 +79,20 @@ pub struct GroupLagReport {
     /// 1 if the lag grows, -1 if it shrinks, otherwise 0.
     pub trend: i8,
     pub idle_members: i32,
-    /// Records that retention has deleted before the group got them, in the last hour.
+    /// Records that were deleted or skipped before the group got them, in the last hour; -1 before the first sample.
     pub missed_records: i64,
     /// Those that are furthest behind come first. There may be more.
     pub partitions: Vec<PartitionLag>,
+    /// The group's type as ListGroups spells it. Empty unless this broker coordinates the group.
+    #[field(tag = 0)]
+    pub group_type: String,
+    #[field(tag = 1)]
+    pub state: String,
+    #[field(tag = 2, default = -1)]
+    pub members: i32,
+    /// The [`isolation`] levels with which the members fetch.
+    #[field(tag = 3)]
+    pub isolation: i8,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -111,5 +149,38 @@ pub struct GroupMember {
 pub struct AssignedTopic {
     pub topic: String,
     pub partition_count: i32,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// What the coordinator knows of a group's lag beyond its committed offsets. It has only topics that the caller may describe.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct LagScope {
+    pub group: String,
+    /// The topics in which the group has offsets, but to which no member subscribes. They add nothing to the lag.
+    pub left_topics: Vec<String>,
+    /// The partitions that add to the lag although the group has no offset for them.
+    pub uncommitted: Vec<UncommittedPartition>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct UncommittedPartition {
+    pub topic: String,
+    pub partition: i32,
+    /// The offset from which the lag counts, unless the log starts later.
+    pub start_offset: i64,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// A group's offset in one partition before and after a reset; -1 stands for none.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct OffsetChange {
+    pub topic: String,
+    pub partition: i32,
+    pub old_offset: i64,
+    pub new_offset: i64,
     pub unknown_tagged_fields: TaggedFields,
 }

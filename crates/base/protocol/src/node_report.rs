@@ -135,12 +135,33 @@ pub struct NodeReport {
     /// The revocation lists that have expired or are incomplete, in sentences.
     #[field(tag = 41)]
     pub crl_problems: Vec<String>,
+    /// The certificates that the node presents.
+    #[field(tag = 70)]
+    pub certificates: Vec<CertificateValidity>,
     /// The highest level of `dohle.metadata` that the node supports, or 0 from a release before 0.8.0.
     #[field(tag = 42)]
     pub metadata_level_max: i16,
     /// Of the topics that the caller may describe.
     #[field(tag = 43)]
     pub stray_logs: Vec<StrayLog>,
+    pub unknown_tagged_fields: TaggedFields,
+}
+
+/// The validity of a certificate, on the clock of the node that presents it.
+#[derive(Debug, Clone, PartialEq, Message)]
+#[message(flexible = "0+")]
+pub struct CertificateValidity {
+    /// The listener that presents it; empty for an HTTP server, and for connections to other nodes.
+    pub listener: String,
+    /// Where it is used, as a phrase such as "on the listener EXTERNAL".
+    pub usage: String,
+    pub subject: String,
+    /// Whether it is that of an intermediate authority.
+    pub is_issuer: bool,
+    /// The time since it became valid; negative if it is not valid yet.
+    pub age_ms: i64,
+    /// Negative if it has expired.
+    pub left_ms: i64,
     pub unknown_tagged_fields: TaggedFields,
 }
 

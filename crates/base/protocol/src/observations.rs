@@ -5,8 +5,10 @@
 
 use crate::Message;
 use crate::client_observations::{ClientProblem, ClientTraffic, TopicLoad};
-use crate::cluster_observations::{ClusterEvent, DirectoryReport, RejectingPartitions};
-use crate::group_observations::{GroupLagReport, GroupMember, GroupProblem};
+use crate::cluster_observations::{
+    AdvertisedListener, ChangeAuthor, ClusterEvent, DirectoryReport, PartitionAborts, RejectingPartitions, ThrottledReplicas,
+};
+use crate::group_observations::{GroupLagReport, GroupMember, GroupProblem, LagScope, OffsetChange};
 use crate::messages::report_load::FollowerDelay;
 use crate::wire::TaggedFields;
 
@@ -22,6 +24,9 @@ pub struct ObservationRequest {
     pub group: Option<String>,
     pub topic: Option<String>,
     pub client_id: Option<String>,
+    /// Asks only for [`Observations::aborts`], of these topics.
+    #[field(tag = 0)]
+    pub aborts_of: Vec<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -78,6 +83,15 @@ pub struct Observations {
     /// The members of the group that the request names, if this broker coordinates it. There may be more.
     #[field(tag = 32)]
     pub group_members: Vec<GroupMember>,
+    /// The groups whose lag does not follow from their committed offsets alone.
+    #[field(tag = 33)]
+    pub lag_scopes: Vec<LagScope>,
+    /// Some of `lag_scopes` were left out to stay within a limit.
+    #[field(tag = 34)]
+    pub has_more_lag_scopes: bool,
+    /// The partitions of [`ObservationRequest::aborts_of`] that this broker leads, and that have aborted transactions.
+    #[field(tag = 35)]
+    pub aborts: Vec<PartitionAborts>,
     /// Present problems of clients. With `with_history`, also the failed connections of the last hour.
     #[field(tag = 40)]
     pub client_problems: Vec<ClientProblem>,
@@ -107,6 +121,15 @@ pub struct Observations {
     /// It needs Describe permission on the cluster.
     #[field(tag = 52)]
     pub directories: Vec<DirectoryReport>,
+    /// Who has asked this broker for the changes in `cluster_events`.
+    #[field(tag = 60)]
+    pub authors: Vec<ChangeAuthor>,
+    /// It needs Describe permission on the cluster.
+    #[field(tag = 61)]
+    pub listeners: Vec<AdvertisedListener>,
+    /// It needs DescribeConfigs permission on the cluster.
+    #[field(tag = 62)]
+    pub throttles: Vec<ThrottledReplicas>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -166,5 +189,14 @@ pub struct Event {
     /// Another broker that the event is about, or -1.
     #[field(default = -1)]
     pub broker: i32,
+    /// The principal of the event's author. `None` if it is not authenticated, or the caller may not describe the cluster.
+    #[field(tag = 0)]
+    pub user: Option<String>,
+    /// The offsets that were reset or deleted, sorted by topic and partition, if the request names their group.
+    #[field(tag = 1)]
+    pub offsets: Vec<OffsetChange>,
+    /// At least so many changed offsets are missing from `offsets`, because of a limit or because their topics are hidden.
+    #[field(tag = 2)]
+    pub omitted_offsets: i32,
     pub unknown_tagged_fields: TaggedFields,
 }

@@ -3,6 +3,7 @@
 //! Request and response travel as a tagged field of ListOffsets, through [`crate::node_report::attach`]. Only nodes may ask.
 
 use crate::Message;
+use crate::cluster_observations::PartitionAborts;
 use crate::wire::TaggedFields;
 
 /// An age or a time left that is not known, or does not apply.
@@ -27,6 +28,8 @@ pub struct WantedPartition {
     pub offsets: Vec<i64>,
     /// Those of them whose age is wanted, ascending. Each costs a read of the log.
     pub aged_offsets: Vec<i64>,
+    #[field(tag = 0)]
+    pub with_aborts: bool,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -59,6 +62,12 @@ pub struct PartitionProgress {
     pub has_all_readers: bool,
     pub readers: Vec<PartitionReader>,
     pub skips: Vec<SkippedRange>,
+    /// A leader knows only its own readers, so `readers` may lack those of other epochs. -1 from a release before 0.8.0.
+    #[field(tag = 0, default = -1)]
+    pub leader_epoch: i32,
+    /// One entry if it was wanted, and the log has aborted transactions.
+    #[field(tag = 1)]
+    pub aborts: Vec<PartitionAborts>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -87,6 +96,12 @@ pub struct PartitionReader {
     pub next_offset: i64,
     /// The time since then.
     pub idle_ms: i64,
+    /// The offset of its first fetch that returned records.
+    #[field(tag = 0, default = -1)]
+    pub first_offset: i64,
+    /// Its [isolation level](crate::group_observations::isolation).
+    #[field(tag = 1)]
+    pub isolation: i8,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -244,6 +244,20 @@ impl ReadView {
         found
     }
 
+    /// The number of aborted transactions that end at or after `from`, and the latest of them.
+    pub fn count_aborted(&self, from: Offset) -> Option<(usize, AbortedTxn)> {
+        let mut count = 0;
+        let mut latest = None;
+        for segment in &self.segments[self.segment_of(from)..] {
+            let aborted = segment.aborted();
+            let entries = aborted.entries();
+            let entries = &entries[entries.partition_point(|entry| entry.last_offset < from)..];
+            count += entries.len();
+            latest = entries.last().copied().or(latest);
+        }
+        Some((count, latest?))
+    }
+
     /// The offset at which reading can continue after the damage at `offset`: the next intact batch, or the next segment.
     pub fn offset_after_damage(&self, offset: Offset) -> Offset {
         let mut at = self.segment_of(offset);

@@ -38,6 +38,7 @@ mod test_certificates;
 #[cfg(test)]
 mod tests;
 mod trust;
+mod validity;
 mod watched;
 
 pub use authority::Authority;
@@ -53,3 +54,4 @@ pub use server::ServerTls;
 pub use settings::{TlsError, TlsSettings};
 pub use subject::of as subject_of;
 pub use tokio_rustls;
+pub use validity::Validity;

@@ -23,6 +23,7 @@ use tokio::time::Instant;
 
 use crate::applied_offset::AppliedOffset;
 use crate::audit_log::AuditDetails;
+use crate::authors::{Authors, PendingChanges};
 use crate::balancer::Balancer;
 use crate::controller_api;
 use crate::controller_api::{ControllerApi, ControllerError};
@@ -52,6 +53,7 @@ pub struct ControllerClient {
     pub(super) authorizer: Arc<Authorizer>,
     pub(super) quotas: Arc<Quotas>,
     pub audit: Arc<AuditLog>,
+    pub authors: Authors,
     /// One permit for each automatic topic creation in flight.
     pub(super) auto_creations: Arc<Semaphore>,
     pub(super) streams_topics: streams_topics::Attempts,
@@ -89,6 +91,7 @@ impl ControllerClient {
             authorizer,
             quotas,
             audit: Arc::clone(audit),
+            authors: Authors::default(),
             auto_creations: Arc::new(Semaphore::new(limits::AUTO_CREATIONS_MAX)),
             streams_topics: streams_topics::Attempts::default(),
             registration_hold: RegistrationHold::default(),
@@ -114,8 +117,13 @@ impl ControllerClient {
         timeout: Duration,
     ) -> Result<CreateTopicsResponse, Refusal> {
         let audit = RequestAudit::on_behalf_of(&self.audit, client, "AutoCreateTopics", &request, self.quorum.image());
+        let pending = PendingChanges::of(self, &request);
         let response = self.apply_change(names_client.then_some(client), request, timeout).await?;
         audit.finish::<CreateTopicsRequest>(&response);
+        if let Some(mut pending) = pending {
+            pending.set_automatic();
+            pending.finish::<CreateTopicsRequest>(self, client, &response);
+        }
         Ok(response)
     }
 

@@ -7,6 +7,7 @@
 pub mod active_controller;
 mod applied_offset;
 mod audit_log;
+pub mod authors;
 pub mod auto_create;
 pub mod auto_join;
 pub mod balancer;

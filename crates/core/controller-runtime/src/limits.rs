@@ -92,3 +92,8 @@ pub(crate) const VOTER_RESPONSE_POLL: Duration = Duration::from_millis(50);
 
 /// How long a stopping broker waits for followers that make progress, which `can-stop` relies on.
 pub const STOP_HANDOVER_MAX: Duration = Duration::from_millis(dohle_balancer::STOP_HANDOVER_MS_MAX as u64);
+
+/// The changes of one API whose authors a node remembers. One request records at most as many.
+pub(crate) const AUTHORED_CHANGES_MAX: usize = 1_000;
+/// The length to which the resource and the details of such a change are cut.
+pub(crate) const AUTHORED_TEXT_BYTES_MAX: usize = 300;

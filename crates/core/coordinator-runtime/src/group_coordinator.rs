@@ -157,6 +157,7 @@ impl GroupCoordinator {
 
     /// Called after this broker has applied a metadata change. Groups look at the new view when their members next send a heartbeat.
     pub fn on_metadata_update(&self, image: &Arc<ClusterImage>, offset: Offset, delta: &Delta) {
+        self.monitor.on_metadata_update(delta);
         let cluster = self.publish_view(image, affects_assignments(delta).then_some(offset));
         self.shards.update_with_view(image, delta, Some(cluster));
     }

@@ -7,9 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use dohle_coordinator::limits::{EVENT_TEXT_BYTES_MAX, REPORTED_NAMES_MAX};
-use dohle_coordinator::monitor::Lags;
+use dohle_coordinator::monitor::{Lags, Resets};
 use dohle_coordinator::{GroupEvent, GroupShard, GroupSnapshot, GroupType};
-use dohle_protocol::group_observations::{GroupMember, GroupProblem};
+use dohle_metadata::delta::Delta;
+use dohle_protocol::group_observations::{GroupMember, GroupProblem, LagScope};
 use dohle_protocol::observations::{ObservationRequest, Observations};
 use dohle_protocol::partition_progress::{ProgressRequest, ProgressResponse};
 use dohle_replication_runtime::ReplicaNode;
@@ -32,6 +33,7 @@ pub(crate) struct GroupMonitor {
     events: Mutex<EventLog>,
     connections: Mutex<MemberConnections>,
     pub(crate) lags: Mutex<Lags>,
+    pub(crate) resets: Mutex<Resets>,
     progress: ProgressClient,
     share_state: Arc<ShareStateClient>,
     /// A group has changed since the last round began. `changed` is notified when this is set.
@@ -55,6 +57,7 @@ impl GroupMonitor {
             events: Mutex::default(),
             connections: Mutex::default(),
             lags: Mutex::default(),
+            resets: Mutex::default(),
             progress: ProgressClient::new(node),
             share_state,
             has_changed: AtomicBool::new(false),
@@ -73,6 +76,22 @@ impl GroupMonitor {
         for event in events {
             self.connections.lock().on_event(&event);
             self.record(event);
+        }
+    }
+
+    /// Notes when existing topics get more partitions.
+    pub(crate) fn on_metadata_update(&self, delta: &Delta) {
+        for topic in &delta.topics_deleted {
+            self.events.lock().history.on_topic_deleted(&topic.name);
+        }
+        for partitions in delta.partitions.chunk_by(|one, next| one.topic_id == next.topic_id) {
+            let first_new = partitions.iter().filter(|it| it.before.is_none()).map(|it| it.index.0).min();
+            if let Some(first @ 1..) = first_new {
+                self.events
+                    .lock()
+                    .history
+                    .on_partitions_added(&partitions[0].topic, first, clock::steady_ms());
+            }
         }
     }
 
@@ -115,8 +134,8 @@ impl GroupMonitor {
         self.add_share_offsets(&mut groups, node).await;
         let items = groups.iter().map(GroupSnapshot::items).sum();
         let wanted = bulk::run(items, || {
-            for group in groups.iter_mut().filter(|group| !group.members.is_empty()) {
-                self.events.lock().history.add_join_times(group);
+            for group in &mut groups {
+                self.events.lock().history.add_times(group);
             }
             self.lags.lock().request(&groups)
         });
@@ -282,6 +301,10 @@ impl GroupCoordinator {
         }
         let self_assigned = lags.self_assigned().filter(|id| sees_group(id));
         observations.self_assigned_groups = self_assigned.take(limits::SELF_ASSIGNED_GROUPS_MAX).map(str::to_owned).collect();
+        add_scopes(
+            lags.scopes(group_id, sees_topic).filter(|scope| sees_group(&scope.group)),
+            observations,
+        );
         events.extend(lags.timeline(request));
         observations
             .group_lags
@@ -296,6 +319,18 @@ impl GroupCoordinator {
         let samples = observations.group_lags.iter_mut().flat_map(|report| &mut report.samples);
         samples.for_each(|sample| sample.time_ms += shift_ms);
         observations.events.extend(events);
+    }
+}
+
+fn add_scopes(scopes: impl Iterator<Item = LagScope>, observations: &mut Observations) {
+    let mut items = 0;
+    for scope in scopes {
+        if items >= limits::LAG_SCOPE_ITEMS_MAX {
+            observations.has_more_lag_scopes = true;
+            return;
+        }
+        items += scope.left_topics.len() + scope.uncommitted.len();
+        observations.lag_scopes.push(scope);
     }
 }
 

@@ -28,6 +28,7 @@ mod marker_channel;
 mod marker_sender;
 mod member_connections;
 mod metrics;
+mod offset_resets;
 mod parked_effects;
 mod parked_marker;
 mod partition_progress;
@@ -51,6 +52,7 @@ pub use end_offsets::EndOffsets;
 pub use group_coordinator::{GroupCoordinator, GroupResult};
 pub use marker_sender::MarkerSender;
 pub use metrics::groups::GroupLag;
+pub use offset_resets::offset_change;
 pub use protocol_gate::{GroupProtocol, ProtocolGate};
 pub use share::{
     ShareCoordinator, ShareKey, ShareState, ShareStateClient, StateBatch, StateError, StateMessage, StateOperation, StateResult,

@@ -141,3 +141,6 @@ pub(crate) const GROUP_PROBLEMS_PER_KIND_MAX: usize = 1_000;
 
 /// The groups without members that a broker reports as running.
 pub(crate) const SELF_ASSIGNED_GROUPS_MAX: usize = 10_000;
+
+/// The partitions and topics in the lag scopes of one response.
+pub(crate) const LAG_SCOPE_ITEMS_MAX: usize = 50_000;

@@ -193,3 +193,19 @@ pub const LAG_ACTIVE_MS: i64 = 5 * 60_000;
 
 /// A lagging group is reported at an earlier stage if retention will delete its next unread record within this time.
 pub const LAG_RETENTION_SOON_MS: i64 = 3_600_000;
+
+/// The offset resets that a broker remembers of one group, and the partitions that it remembers of one reset.
+pub const RESETS_PER_GROUP_MAX: usize = 10;
+pub const RESET_PARTITIONS_MAX: usize = 2_000;
+
+/// The memory for the offset resets of all groups of a broker.
+pub const RESET_BYTES_MAX: usize = 8 << 20;
+
+/// The partitions that the message about a reset names.
+pub const RESET_NAMED_PARTITIONS_MAX: usize = 4;
+
+/// The latest additions of partitions that a broker remembers.
+pub const PARTITION_ADDITIONS_MAX: usize = 2_000;
+
+/// A partition that has a committed offset at its first sample is checked for a skipped start only this long after it was added.
+pub const LAG_NEW_PARTITION_MS: i64 = 60_000;

@@ -4,15 +4,18 @@
 //! leaders. Both outlive a shard, so a former coordinator still has its part of the last hour. `docs/internals/groups.md` lists the rules
 //! and thresholds.
 
+mod first_read;
 mod group_lag;
 mod history;
 mod lags;
 mod partition_lag;
 mod problems;
 mod rebalances;
+mod resets;
 mod rhythm;
 mod series;
 
 pub use group_lag::LagTotals;
 pub use history::History;
 pub use lags::{Lags, ProgressByPartition};
+pub use resets::{Reset, Resets};

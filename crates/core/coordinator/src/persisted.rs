@@ -111,6 +111,11 @@ impl PersistedGroup {
             .filter(|name| !name.is_empty())
     }
 
+    /// False if the group has only ever stored offsets, for consumers that assign their partitions themselves.
+    pub(crate) fn has_had_members(&self) -> bool {
+        self.metadata.modern().is_some() || self.protocol_type().is_some()
+    }
+
     pub(crate) fn offset(&self, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         self.offsets.get(topic)?.get(&partition)
     }

@@ -272,6 +272,15 @@ impl GroupShard {
         })
     }
 
+    /// The committed offsets of one group, by topic and partition.
+    pub fn offsets_of(&self, id: &str) -> Option<&BTreeMap<String, BTreeMap<i32, CommittedOffset>>> {
+        self.persisted.groups.get(id).map(|group| &group.offsets)
+    }
+
+    pub fn has_had_members(&self, id: &str) -> bool {
+        self.persisted.groups.get(id).is_some_and(PersistedGroup::has_had_members)
+    }
+
     pub fn take_counters(&mut self) -> Counters {
         std::mem::take(&mut self.memory.counters)
     }

@@ -17,13 +17,17 @@ use crate::persisted::{PersistedGroup, PersistedState};
 pub struct GroupSnapshot {
     pub id: String,
     pub group_type: GroupType,
+    pub state: GroupState,
     /// Whether the members are the threads of a Kafka Streams application, under either protocol.
     pub is_streams: bool,
     pub members: Vec<MemberInfo>,
     /// The number of members without a partition, if the group is stable.
     pub idle_members: usize,
     /// The group's offset and owner for each partition, sorted by topic and partition. With members, only subscribed topics are listed.
+    /// If the group has had members, a topic in which it has offsets is listed with all its partitions.
     pub positions: Vec<Position>,
+    /// The topics in which the group has offsets, but to which no member subscribes.
+    pub left_topics: Vec<String>,
     /// A topic of which no member of a stable classic group has a partition, and the index of a member that subscribes to it.
     pub unassigned_topic: Option<(String, usize)>,
 }
@@ -40,6 +44,8 @@ pub struct Position {
     pub commit_ms: i64,
     /// The index in [`GroupSnapshot::members`] of a member that is assigned the partition.
     pub owner: Option<usize>,
+    /// When the partition was added to its existing topic, if the broker remembers that.
+    pub added_ms: Option<i64>,
 }
 
 /// A member, and the topic and index of each of its partitions.
@@ -149,7 +155,15 @@ pub(crate) fn of_group(id: &str, group: &PersistedGroup, memory: &MemoryState, c
         None => classic_topics.as_ref().is_none_or(|topics| topics.contains(topic)),
     };
     let mut positions: BTreeMap<(&str, i32), Position> = BTreeMap::new();
-    for (topic, partitions) in group.offsets.iter().filter(|(topic, _)| is_consumed(topic)) {
+    let (consumed, left): (Vec<_>, Vec<_>) = group.offsets.iter().partition(|(topic, _)| is_consumed(topic));
+    for (topic, partitions) in consumed {
+        let count = cluster
+            .topic(topic)
+            .filter(|_| group.has_had_members())
+            .map_or(0, |it| it.partitions);
+        for partition in (0..count).filter(|index| !partitions.contains_key(index)) {
+            positions.insert((topic, partition), Position::unread(topic, partition));
+        }
         for (partition, committed) in partitions {
             let position = Position {
                 offset: committed.offset.max(-1),
@@ -169,7 +183,8 @@ pub(crate) fn of_group(id: &str, group: &PersistedGroup, memory: &MemoryState, c
         }
     }
     let positions: Vec<Position> = positions.into_values().collect();
-    let is_stable = memory.status(id, group).state == GroupState::Stable;
+    let state = memory.status(id, group).state;
+    let is_stable = state == GroupState::Stable;
     let idle = holders.iter().filter(|(_, partitions)| partitions.is_empty()).count();
     let group_type = group.metadata.group_type();
     let stable_classic = classic.zip(classic_topics.as_ref()).filter(|_| is_stable);
@@ -177,6 +192,8 @@ pub(crate) fn of_group(id: &str, group: &PersistedGroup, memory: &MemoryState, c
         unassigned_topic: stable_classic.and_then(|(classic, topics)| unassigned_topic(classic, topics, &positions, cluster)),
         id: id.to_owned(),
         group_type,
+        state,
+        left_topics: left.into_iter().map(|(topic, _)| topic.clone()).collect(),
         is_streams: group_type == GroupType::Streams || classic.is_some_and(|classic| classic.protocol.as_deref() == Some("stream")),
         // The members of other protocols, such as Connect's workers, have no partitions at all.
         idle_members: if is_stable && idle < holders.len() { idle } else { 0 },
@@ -194,6 +211,7 @@ impl Position {
             settled: 0,
             commit_ms: -1,
             owner: None,
+            added_ms: None,
         }
     }
 }

@@ -22,6 +22,7 @@ use crate::request_context::{ClientIdentity, RequestContext};
 
 pub use authentication::on_reauthentication;
 pub(crate) use authentication::{on_authenticated, on_authentication_failure};
+pub use configs::is_public_setting;
 pub use results::Results;
 
 /// What a request alone does not show.
@@ -95,6 +96,15 @@ impl RequestAudit {
         R::report(response, &mut results);
         results.apply(&mut self.0.changes);
     }
+}
+
+/// Those of a request's `changes` that were made, wholly or in part.
+pub fn made_changes<R: Audited>(mut changes: Vec<Change>, response: &R::Response) -> Vec<Change> {
+    let mut results = Results::default();
+    R::report(response, &mut results);
+    results.apply(&mut changes);
+    changes.retain(|change| matches!(change.outcome, Outcome::Success | Outcome::Partial));
+    changes
 }
 
 pub(crate) fn source(ctx: &RequestContext) -> Source<'_> {

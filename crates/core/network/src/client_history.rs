@@ -88,6 +88,7 @@ impl ClientHistory {
             let traffic = self.traffic.entry(key, client, limits::CLIENT_TRAFFIC_IDS_MAX, now_ms);
             traffic.add(since_ms, bytes, records);
             if first.is_read() {
+                traffic.isolation = activity.isolation;
                 continue;
             }
             traffic.timestamp_age_ms = Some(first.timestamp_age_ms);

@@ -11,6 +11,7 @@ use dohle_audit::{AuditLog, Event, Kind, Outcome};
 use dohle_node_config::config::Listener;
 use dohle_protocol::ApiKey;
 use dohle_protocol::acl::{Operation, ResourceType};
+use dohle_protocol::group_observations::isolation;
 use dohle_protocol::observations::{ObservationRequest, Observations};
 use dohle_service::clock::steady_ms;
 use parking_lot::{Mutex, MutexGuard};
@@ -40,6 +41,11 @@ pub struct TransferCounter<'a> {
 }
 
 impl TransferCounter<'_> {
+    #[inline]
+    pub fn set_isolation(&mut self, is_read_committed: bool) {
+        self.activity.isolation = isolation::of(is_read_committed);
+    }
+
     #[inline]
     pub fn add(&mut self, transfer: Transfer<'_>) {
         if !self.activity.try_add(transfer) {

@@ -20,6 +20,7 @@ use dohle_auth::Groups;
 use dohle_node_config::Pacer;
 use dohle_node_config::config::Listener;
 use dohle_protocol::ApiKey;
+use dohle_protocol::client_observations::ObservedClient;
 use dohle_protocol::id::BrokerId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -207,6 +208,17 @@ pub struct ClientIdentity {
 }
 
 impl ClientIdentity {
+    /// The client as the author of an event, with its names cut to a fixed length.
+    pub fn observed(&self) -> ObservedClient {
+        let cut = |name: &str| name[..name.floor_char_boundary(crate::limits::OBSERVED_NAME_BYTES_MAX)].to_owned();
+        ObservedClient {
+            client_id: cut(&self.client_id),
+            host: self.ip().to_canonical().to_string(),
+            user: (self.principal != Principal::ANONYMOUS).then(|| cut(self.principal.as_str())),
+            ..ObservedClient::default()
+        }
+    }
+
     /// The client's IP address, or the unspecified address if the forwarding node did not send one.
     pub fn ip(&self) -> IpAddr {
         let address = self.address.parse::<SocketAddr>();

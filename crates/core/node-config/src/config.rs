@@ -58,7 +58,7 @@ pub use registry::{alterable_keys, broker_key, shown_keys};
 pub use sasl::SaslConfig;
 pub use secure::{Secured, must_stay_protected};
 pub use security::OutgoingSecurity;
-pub use security_files::{FileProblems, SecurityFiles};
+pub use security_files::{CertificateUse, FileProblems, SecurityFiles};
 pub use settings::{CoordinatorTopicSettings, GroupSettings, Settings};
 
 use crate::limits::LEADER_BALANCE_INTERVAL_MAX;

@@ -14,6 +14,7 @@ pub(crate) mod balancer;
 pub(crate) mod broker_heartbeat;
 mod broker_loggers;
 pub(crate) mod broker_registration;
+mod change_authors;
 mod cluster_observations;
 pub(crate) mod consumer_group_describe;
 mod controller_reports;

@@ -150,6 +150,7 @@ impl MetadataApplier {
             .liveness_log
             .log_changes(logged, image, &delta.brokers, controller.is_active_controller());
         let mut changes = cluster_history::of_brokers(previous, image, delta, &reasons);
+        changes.extend(cluster_history::of_settings(previous, image, delta));
         let assignments = Assignments::new(image, &self.node.config);
         let min_isr = |topic: &str| assignments.min_insync_replicas(topic);
         let may_have_lost = |partition: &PartitionDelta| possible_losses::follows(&self.node, &assignments, partition);

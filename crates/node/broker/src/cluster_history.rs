@@ -1,6 +1,7 @@
-//! Keeps an hour of changes to brokers, leaders, ISRs and topics, for the diagnostic command `dohle explain`.
+//! Keeps an hour of changes to brokers, leaders, ISRs, topics and settings, for the diagnostic command `dohle explain`.
 
 mod changes;
+mod settings;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub use self::changes::{of_brokers, of_topics};
+pub use self::settings::of_settings;
 use crate::limits::{HISTORY_CHANGES_MAX, HISTORY_TOPICS_MAX};
 
 /// One change in the cluster's event history, such as an ISR shrink, with all the topics that it affected at the same time.
@@ -24,11 +26,24 @@ use crate::limits::{HISTORY_CHANGES_MAX, HISTORY_TOPICS_MAX};
 pub struct Change {
     kind: &'static str,
     message: String,
+    /// The old and new values of changed settings, for callers that may read those.
+    values: String,
     broker: BrokerId,
     has_reason: bool,
     /// The affected topics; empty if the change is about a node.
     topics: Vec<Affected>,
+    group: Option<Arc<str>>,
 }
+
+/// What a change is about, and thus which permission a caller needs to see it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Resource<'a> {
+    Cluster,
+    Topic(&'a str),
+    Group(&'a str),
+}
+
+type Filter<'a> = &'a dyn Fn(Resource<'_>) -> bool;
 
 #[derive(Debug, Clone, PartialEq)]
 struct Affected {
@@ -82,26 +97,35 @@ impl ClusterHistory {
         self.0.lock().removed_ms.is_some_and(|time_ms| time_ms > now_ms - HISTORY_MS)
     }
 
-    /// The events of the last hour for the topics that `includes` accepts, and also the node events if `with_nodes`.
-    pub fn events(&self, now_ms: i64, with_nodes: bool, includes: &dyn Fn(&str) -> bool) -> Vec<ClusterEvent> {
+    /// The events of the last hour for the resources that `includes` accepts, with the values of those that `sees_values` accepts.
+    pub fn events(&self, now_ms: i64, includes: Filter<'_>, sees_values: Filter<'_>) -> Vec<ClusterEvent> {
         // Cloned, so that the metadata applier does not wait for the lock while `includes` checks ACLs.
         let entries = self.0.lock().all.clone();
         let event = |entry: &Arc<Entry>| {
             let change = &entry.change;
-            let mut topics = change.topics.iter().filter(|it| includes(&it.topic)).peekable();
-            let first = topics.peek().copied();
-            let is_shown = if change.topics.is_empty() { with_nodes } else { first.is_some() };
+            let topics = Vec::from_iter(change.topics.iter().filter(|it| includes(Resource::Topic(&it.topic))));
+            let first = topics.first();
+            let mut resources = Vec::from_iter(topics.iter().map(|it| Resource::Topic(&it.topic)));
+            if change.topics.is_empty() {
+                resources.extend(Some(change.group.as_deref().map_or(Resource::Cluster, Resource::Group)).filter(|it| includes(*it)));
+            }
+            let is_shown = !resources.is_empty();
+            let has_values = !change.values.is_empty() && resources.into_iter().all(sees_values);
             is_shown.then(|| ClusterEvent {
                 time_ms: entry.time_ms,
                 after_offset: entry.offsets.0,
                 last_offset: entry.offsets.1,
                 kind: change.kind.to_owned(),
-                message: change.message.clone(),
+                message: match has_values {
+                    true => format!("{}: {}", change.message, change.values),
+                    false => change.message.clone(),
+                },
                 broker: change.broker.0,
                 has_reason: change.has_reason,
                 topic: first.map(|it| it.topic.to_string()),
                 partition: first.map_or(-1, |it| it.first_partition),
-                count: topics.map(|it| i64::from(it.count)).sum(),
+                count: topics.iter().map(|it| i64::from(it.count)).sum(),
+                group: change.group.as_deref().map(str::to_owned),
                 ..ClusterEvent::default()
             })
         };
@@ -146,7 +170,9 @@ impl Change {
             message,
             broker,
             has_reason: false,
+            values: String::new(),
             topics: Vec::new(),
+            group: None,
         }
     }
 }
@@ -171,10 +197,23 @@ mod tests {
     fn hidden_topics_are_neither_named_nor_counted() {
         let history = ClusterHistory::default();
         history.record(1, (0, 1), [change([]), change(["secret"]), change(["secret", "a", "b"])]);
-        let events = history.events(1, false, &|topic| topic != "secret");
+        let events = history.events(1, &|it| matches!(it, Resource::Topic("a" | "b")), &|_| true);
         let shown = Vec::from_iter(events.iter().map(|event| (event.topic.as_deref(), event.count)));
         assert_eq!(shown, [(Some("a"), 4)]);
-        assert_eq!(history.events(1, true, &|_| true).len(), 3);
+        assert_eq!(history.events(1, &|_| true, &|_| true).len(), 3);
+    }
+
+    #[test]
+    fn values_are_shown_only_to_a_caller_that_may_read_them_for_all_topics() {
+        let history = ClusterHistory::default();
+        let configured = Change {
+            values: "from 1 to 2".to_owned(),
+            ..change(["a", "b"])
+        };
+        history.record(1, (0, 1), [configured]);
+        let message = |sees_values: Filter<'_>| history.events(1, &|_| true, sees_values).remove(0).message;
+        assert_eq!(message(&|_| true), ": from 1 to 2");
+        assert_eq!(message(&|it| it == Resource::Topic("a")), "");
     }
 
     #[test]
@@ -185,8 +224,8 @@ mod tests {
         assert!(!history.has_dropped(HISTORY_MS));
         history.record(HISTORY_MS, (2, 3), vec![change([]); HISTORY_CHANGES_MAX]);
         assert!(history.has_dropped(HISTORY_MS));
-        assert_eq!(history.events(HISTORY_MS, true, &|_| true).len(), HISTORY_CHANGES_MAX);
+        assert_eq!(history.events(HISTORY_MS, &|_| true, &|_| true).len(), HISTORY_CHANGES_MAX);
         history.record(HISTORY_MS, (3, 4), vec![change(vec!["t"; HISTORY_TOPICS_MAX / 2]); 3]);
-        assert_eq!(history.events(HISTORY_MS, true, &|_| true).len(), 2);
+        assert_eq!(history.events(HISTORY_MS, &|_| true, &|_| true).len(), 2);
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use dohle_controller_runtime::authors::PendingChanges;
 use dohle_controller_runtime::{active_controller, failover};
 use dohle_network::audit::{AuditContext, Audited, RequestAudit};
 use dohle_network::{
@@ -144,6 +145,7 @@ impl RequestOutline {
 pub struct Admitted<R> {
     completion: Option<Completion<R>>,
     audit: Option<RequestAudit>,
+    changes: Option<Box<PendingChanges>>,
 }
 
 /// Authorizes the request, and starts the audit records of its changes. `Err` is the response if all of it is denied.
@@ -160,13 +162,21 @@ pub fn admit<R: Authorize + Audited>(
             .is_node(&ctx.connection, ctx.client_id.as_deref().unwrap_or_default()),
     });
     let Some(context) = context.filter(|context| request.is_change(context)) else {
-        return authorize(broker, ctx, request).map(|completion| Admitted { completion, audit: None });
+        return Ok(Admitted {
+            completion: authorize(broker, ctx, request)?,
+            audit: None,
+            changes: PendingChanges::of(&broker.controller, &*request),
+        });
     };
     let requested = RequestAudit::requested(request, &context);
     let authorized = authorize(broker, ctx, request);
     let allowed = authorized.is_ok().then(|| request.changes(&context)).into_iter().flatten();
     let audit = Some(RequestAudit::begin(&broker.audit, ctx, requested, allowed));
-    authorized.map(|completion| Admitted { completion, audit })
+    Ok(Admitted {
+        completion: authorized?,
+        audit,
+        changes: PendingChanges::of(&broker.controller, &*request),
+    })
 }
 
 /// Removes the unauthorized parts of the request. If no part is authorized, `Err` holds the response to send.
@@ -190,10 +200,17 @@ pub fn complete<R: Authorize + Audited>(
     broker: &BrokerState,
     ctx: &RequestContext,
     mut handler_response: HandlerResponse<R::Response>,
-    Admitted { completion, audit }: Admitted<R::Response>,
+    Admitted {
+        completion,
+        audit,
+        changes,
+    }: Admitted<R::Response>,
 ) -> HandlerResponse<R::Response> {
     if let (Some(audit), HandlerResponse::Send { response, .. }) = (audit, &handler_response) {
         audit.finish::<R>(response);
+    }
+    if let (Some(changes), HandlerResponse::Send { response, .. }) = (changes, &handler_response) {
+        changes.finish::<R>(&broker.controller, &ctx.client(), response);
     }
     if let (Some(completion), HandlerResponse::Send { response, .. }) = (completion, &mut handler_response)
         && let Some(authorizer) = broker.authorizer.for_request(R::KEY, ctx)

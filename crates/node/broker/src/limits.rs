@@ -29,6 +29,10 @@ pub(crate) const TOPIC_LIST_BYTES_MAX: usize = 4_096;
 pub(crate) const HISTORY_CHANGES_MAX: usize = 2_000;
 pub(crate) const HISTORY_TOPICS_MAX: usize = 100_000;
 
+/// The settings that one change in that history names, and the length to which a value is cut.
+pub(crate) const HISTORY_SETTINGS_MAX: usize = 8;
+pub(crate) const HISTORY_VALUE_BYTES_MAX: usize = 80;
+
 /// With a remote store, `__consumer_offsets` is not compacted for this many backup intervals, so that backups see every commit.
 pub(crate) const OFFSETS_COMPACTION_LAG_BACKUPS: i64 = 3;
 

@@ -41,7 +41,9 @@ pub(crate) enum Remedy {
     ReadSetAside,
     RaiseRetention,
     StartConsumers,
+    SpeedUpConsumers,
     AddConsumers,
+    RecoverMissed,
     ShowRecord,
     SkipRecord,
     ResetToEnd,
@@ -182,8 +184,11 @@ impl Remedy {
             Remedy::AddReplicas => topics::add_replicas(case),
             Remedy::FreeSpace => topics::free_space(case),
             Remedy::ReadSetAside => topics::read_set_aside(case),
+            Remedy::RaiseRetention if case.has_only_skipped() => None,
             Remedy::RaiseRetention => topics::raise_retention(case),
             Remedy::StartConsumers => groups::start_consumers(case),
+            Remedy::SpeedUpConsumers => groups::speed_up_consumers(case),
+            Remedy::RecoverMissed => groups::recover_missed(case),
             Remedy::AddConsumers => groups::add_consumers(case),
             Remedy::ShowRecord => groups::show_record(case),
             Remedy::SkipRecord => groups::skip_record(case),
@@ -227,6 +232,11 @@ impl<'a> Case<'a> {
     pub(crate) fn group(self) -> Option<&'a Group> {
         let is_subject = |id: &str| self.subjects().any(|subject| matches!(subject, Subject::Group(it) if it == id));
         self.snapshot.groups.iter().find(|group| is_subject(&group.id))
+    }
+
+    /// Whether the case's group has missed records only because it has skipped them.
+    pub(crate) fn has_only_skipped(self) -> bool {
+        groups::problem(self).is_some_and(|it| it.is_only_skipped)
     }
 
     /// Whether a broker reports that the case's topic gets records whose timestamps are already beyond its retention.

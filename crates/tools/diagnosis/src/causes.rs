@@ -202,7 +202,7 @@ pub(crate) static OF_MISSED_RECORDS: [Cause; 2] = [
         "the group was stopped or slow for longer than the retention",
         "the peaks of its lag reach the topic's retention",
     )
-    .only_if(|case| !case.has_expired_timestamps()),
+    .only_if(|case| !case.has_expired_timestamps() && !case.has_only_skipped()),
     Cause::new(
         "the records were deleted early",
         "the topic's timeline has a lower retention, or somebody has called DeleteRecords",

@@ -19,9 +19,11 @@ mod partitions;
 mod quorum;
 #[cfg(test)]
 pub(crate) mod sample;
+pub(crate) mod settings;
 mod slow;
 pub(crate) mod slow_writes;
 mod sync_limit;
+mod throttles;
 mod tiering;
 mod transactions;
 pub(crate) mod writes;
@@ -40,6 +42,8 @@ pub(crate) fn check_about(snapshot: &ClusterSnapshot, subject: Option<Subject>) 
     loopback::check(snapshot, &mut findings);
     let quorum = quorum::check(snapshot, &mut findings);
     let nodes = nodes::check(snapshot, quorum.as_ref(), &mut findings);
+    settings::check(snapshot, &mut findings);
+    throttles::check(snapshot, &mut findings);
     let writability = partitions::check(snapshot, &nodes, &mut findings);
     let slow_brokers = slow::check(snapshot, &mut findings);
     slow_writes::check(snapshot, &slow_brokers, &mut findings);
@@ -50,12 +54,7 @@ pub(crate) fn check_about(snapshot: &ClusterSnapshot, subject: Option<Subject>) 
     }
     transactions::check(snapshot, &mut findings);
     group_problems::check(snapshot, &mut findings);
-    let groups = groups::check(
-        &snapshot.groups,
-        &snapshot.ends,
-        |group| snapshot.is_self_assigned(group),
-        &mut findings,
-    );
+    let groups = groups::check(snapshot, &mut findings);
     client_problems::check(snapshot, &mut findings);
     hot_partitions::check(snapshot, &mut findings);
     mirrors::check(&snapshot.mirrors, &mut findings);

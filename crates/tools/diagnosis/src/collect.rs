@@ -12,7 +12,7 @@ use std::time::Duration;
 use dohle_client::cluster::Topics;
 use dohle_client::cluster_metadata::{Partition, Topic};
 use dohle_client::{Admin, ClientError, TopicPartition};
-use dohle_protocol::observations::ObservationRequest;
+use dohle_protocol::observations::{ObservationRequest, Observations};
 use dohle_service::clock;
 use futures_util::future::join_all;
 
@@ -68,7 +68,9 @@ pub(crate) async fn collect(
     };
     let mut snapshot = ClusterSnapshot::new(metadata, clock::now_ms());
     snapshot.bootstrap_servers = admin.cluster().config().bootstrap_servers.clone();
+    let began_ms = clock::steady_ms();
     let responses = Box::pin(collector.ask_brokers(&mut snapshot)).await;
+    snapshot.observed_within_ms = clock::steady_ms() - began_ms;
     let forwarder = Box::pin(collector.ask_quorum_and_probe(responses, &mut snapshot)).await;
     let forwarding = forwarder.map_or_else(|| admin.clone(), |id| admin.through(id));
     Box::pin(collector.ask_fenced(&mut snapshot)).await;
@@ -77,7 +79,8 @@ pub(crate) async fn collect(
         Box::pin(collector.ask_for_mirrors(&forwarding, &mut snapshot)).await;
         Box::pin(collector.ask_for_settings(&mut snapshot)).await;
         Box::pin(collector.ask_coordinators(&mut snapshot)).await;
-        Box::pin(collector.ask_for_ends(&mut snapshot)).await;
+        Box::pin(collector.ask_for_log_ranges(&mut snapshot)).await;
+        Box::pin(collector.ask_for_aborts(&mut snapshot)).await;
         Box::pin(collector.ask_controllers(forwarder, &mut snapshot)).await;
     }
     Ok(snapshot)
@@ -86,18 +89,31 @@ pub(crate) async fn collect(
 /// Collects only the brokers and their observations.
 pub(crate) async fn collect_observations(admin: &Admin, timeout: Duration) -> Result<ClusterSnapshot, ClientError> {
     let metadata = admin.cluster().refresh_patiently(Topics::None).await?;
-    let wanted = ObservationRequest::default();
-    let ids = Vec::from_iter(metadata.brokers.keys().copied());
-    let pending = Vec::from_iter(
-        ids.iter()
-            .map(|id| within(timeout, "a broker", "DescribeCluster", Box::pin(admin.observations(*id, &wanted)))),
-    );
-    let responses = join_all(pending).await;
+    let responses = observations(admin, timeout, &ObservationRequest::default()).await;
     let mut snapshot = ClusterSnapshot::new(metadata, clock::now_ms());
-    for (id, response) in ids.into_iter().zip(responses) {
+    for (id, response) in responses {
         snapshot.observations.extend(response.ok().flatten().map(|observed| (id, observed)));
     }
     Ok(snapshot)
+}
+
+/// Asks all known brokers at the same time.
+pub(crate) async fn observations(
+    admin: &Admin,
+    timeout: Duration,
+    wanted: &ObservationRequest,
+) -> Vec<(i32, Result<Option<Observations>, ClientError>)> {
+    let ids = Vec::from_iter(admin.cluster().metadata().brokers.keys().copied());
+    let mut pending = Vec::new();
+    for &id in &ids {
+        pending.push(within(
+            timeout,
+            "a broker",
+            "DescribeCluster",
+            Box::pin(admin.observations(id, wanted)),
+        ));
+    }
+    ids.into_iter().zip(join_all(pending).await).collect()
 }
 
 async fn within<T>(timeout: Duration, peer: &str, api: &'static str, pending: Pending<'_, T>) -> Result<T, ClientError> {

@@ -1,5 +1,6 @@
 //! The explanation of one subject, or of the whole cluster: its findings, tables of its present state, and the timeline of the last hour.
 
+mod aborts;
 mod clients;
 mod cluster_events;
 mod group;
@@ -122,6 +123,7 @@ pub(crate) fn explain(snapshot: &ClusterSnapshot, subject: Option<Subject>) -> E
         Some(Subject::Group(_) | Subject::Client(_)) => None,
         None => Some(storage::disk_usage(snapshot, None)),
     });
+    tables.push(aborts::table(snapshot));
     tables.extend(writes::table(snapshot, subject.as_ref()));
     tables.extend(clients::tables(snapshot, subject.as_ref()));
     tables.retain(|table| !table.rows.is_empty());

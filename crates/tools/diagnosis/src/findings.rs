@@ -3,6 +3,7 @@
 pub(crate) mod clients;
 pub(crate) mod groups;
 mod list;
+pub(crate) mod settings;
 
 pub(crate) use list::Findings;
 pub use list::{Finding, Named};

@@ -11,16 +11,20 @@ mod check;
 mod collect;
 pub mod explanation;
 pub mod findings;
+pub mod group_state;
 mod limits;
 pub mod poison;
 pub mod report;
 mod snapshot;
 mod subject;
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
+use dohle_client::cluster::Topics;
 use dohle_client::{Admin, ClientError};
-use dohle_protocol::observations::ObservationRequest;
+use dohle_protocol::group_observations::{OFFSETS_DELETED, OFFSETS_RESET};
+use dohle_protocol::observations::{Event, ObservationRequest};
 pub use subject::{Subject, SubjectError};
 
 use crate::collect::Scope;
@@ -47,6 +51,34 @@ pub async fn availability(admin: &Admin, timeout: Duration) -> Result<report::Re
 pub async fn stalls(admin: &Admin, timeout: Duration) -> Result<Vec<poison::Stall>, ClientError> {
     let snapshot = Box::pin(collect::collect_observations(admin, timeout)).await?;
     Ok(poison::stalls(&snapshot))
+}
+
+/// What the brokers have observed of one group, or of all. A broker that does not respond in time adds nothing.
+pub async fn observe_groups(admin: &Admin, timeout: Duration, group: Option<&str>) -> group_state::ObservedGroups {
+    let wanted = ObservationRequest {
+        with_history: group.is_some(),
+        group: group.map(str::to_owned),
+        ..ObservationRequest::default()
+    };
+    let responses = Box::pin(collect::observations(admin, timeout, &wanted)).await;
+    group_state::ObservedGroups::of(&responses.into_iter().filter_map(|(id, it)| Some((id, it.ok()??))).collect())
+}
+
+/// The resets and deletions of the group's offsets that the brokers remember, the latest first. Fails only if no broker responds.
+pub async fn offset_resets(admin: &Admin, timeout: Duration, group: &str) -> Result<Vec<Event>, ClientError> {
+    admin.cluster().refresh_patiently(Topics::None).await?;
+    let wanted = explanation::request(Some(&Subject::Group(group.to_owned())));
+    let mut responses = Box::pin(collect::observations(admin, timeout, &wanted)).await;
+    if responses.iter().any(|(_, response)| response.is_ok()) {
+        responses.retain(|(_, response)| response.is_ok());
+    }
+    let mut resets = Vec::new();
+    for (_, response) in responses {
+        let events = response?.into_iter().flat_map(|it| it.events.into_iter().chain(it.earlier_events));
+        resets.extend(events.filter(|event| event.kind == OFFSETS_RESET || event.kind == OFFSETS_DELETED));
+    }
+    resets.sort_by_key(|event| Reverse(event.time_ms));
+    Ok(resets)
 }
 
 /// Explains a subject, or the whole cluster if there is none. `server` is the flags that lead other tools to the cluster.

@@ -108,3 +108,12 @@ pub(crate) const DISK_REMEDY_SHARE_MIN: u64 = 20;
 
 /// A timeline combines the same change of different partitions within so many milliseconds.
 pub(crate) const EXPLAIN_MERGE_MS: i64 = 5_000;
+
+/// A certificate expires soon if less than this time is left, and less than its lifetime divided by [`CERTIFICATE_SOON_DIVISOR`].
+pub(crate) const CERTIFICATE_SOON_MS: i64 = 30 * 86_400_000;
+
+/// Programs that renew short-lived certificates usually do so when a third of the lifetime is left.
+pub(crate) const CERTIFICATE_SOON_DIVISOR: i64 = 4;
+
+/// The difference between two brokers' clocks that is reported.
+pub(crate) const CLOCK_SKEW_MS: i64 = 60_000;

@@ -6,17 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use dohle_client::admin::any_groups::{GroupType, Position};
+use dohle_client::admin::groups::MemberDescription;
 use dohle_client::admin::log_dirs::LogDirDescription;
 use dohle_client::admin::quorum::QuorumDescription;
 use dohle_client::admin::transactions::TransactionDescription;
 use dohle_client::cluster_metadata::{Broker, Partition};
 use dohle_client::{ClientError, ClusterMetadata, TopicPartition};
-use dohle_protocol::cluster_observations::DirectoryReport;
+use dohle_protocol::cluster_observations::{DirectoryReport, PartitionAborts};
 use dohle_protocol::messages::balancer::BalancerResponse;
 use dohle_protocol::messages::mirror::MirrorStatus;
 use dohle_protocol::node_report::NodeReport;
 use dohle_protocol::observations::Observations;
 
+use crate::group_state::{ObservedGroups, PartitionLag};
 use crate::limits::STATUS_VOTER_SILENCE;
 use crate::report::Missing;
 
@@ -51,9 +53,18 @@ pub(crate) struct ClusterSnapshot {
     pub(crate) adding: BTreeMap<TopicPartition, Vec<i32>>,
     pub(crate) balancer: Option<BalancerResponse>,
     pub(crate) groups: Vec<Group>,
+    /// The members of the groups that could be described.
+    pub(crate) members: BTreeMap<String, Vec<MemberDescription>>,
+    pub(crate) observed_groups: ObservedGroups,
     pub(crate) mirrors: Vec<MirrorStatus>,
-    /// The end offset of each partition that a group has committed for.
+    /// The end offset of each partition that a group has committed for, or reads.
     pub(crate) ends: BTreeMap<TopicPartition, i64>,
+    /// The log start offsets of those partitions.
+    pub(crate) starts: BTreeMap<TopicPartition, i64>,
+    /// The aborted transactions in the explained topic, or in those of the explained group.
+    pub(crate) aborts: Vec<PartitionAborts>,
+    /// The time within which the brokers in the metadata have made their observations.
+    pub(crate) observed_within_ms: i64,
     pub(crate) transactions: Vec<(String, TransactionDescription)>,
     pub(crate) missing: MissingParts,
     /// The time of the collection in milliseconds since 1970, on the clock of this machine.
@@ -81,8 +92,13 @@ impl ClusterSnapshot {
             adding: BTreeMap::new(),
             balancer: None,
             groups: Vec::new(),
+            members: BTreeMap::new(),
+            observed_groups: ObservedGroups::default(),
             mirrors: Vec::new(),
             ends: BTreeMap::new(),
+            starts: BTreeMap::new(),
+            aborts: Vec::new(),
+            observed_within_ms: 0,
             transactions: Vec::new(),
             missing: MissingParts::default(),
             now_ms,
@@ -175,6 +191,15 @@ impl ClusterSnapshot {
     pub(crate) fn demoted(&self) -> Option<i32> {
         let mut slow = self.balancer.iter().flat_map(|state| &state.slow_brokers);
         slow.find(|broker| broker.is_demoted).map(|broker| broker.id)
+    }
+
+    pub(crate) fn lags(&self, group: &Group) -> Vec<PartitionLag> {
+        self.observed_groups.lags(&group.id, &group.positions, &self.starts, &self.ends)
+    }
+
+    /// The name of a quota that throttles a member of the group.
+    pub(crate) fn quota_of(&self, group: &str) -> Option<&str> {
+        self.observed_groups.quota(self.members.get(group)?)
     }
 
     /// Whether the group has no members because its running consumers assign their partitions themselves.

@@ -70,6 +70,8 @@ export function group(parameters, signal) {
     const isSettled = !isRebalancing(now.state);
     if (isSettled && JSON.stringify(seen.at(-1)?.members) !== JSON.stringify(now.members)) seen = [...seen.slice(-99), now];
     const facts = [["Members", count(now.members.length)], ["Total lag", count(lag)], ["Assignor", visible(now.assignor) || "–"]];
+    if (now.isolation_level) facts.push(["Isolation", now.isolation_level]);
+    if (now.quota) facts.push(["Throttled by", now.quota]);
     // The coordinator's finding may be a few seconds older than the offsets.
     const stuck = (await stalling).filter((stall) => stall.group === name && now.members.length > 0 && positionOf(stall) && positionOf(stall).lag !== 0);
     replace(alert, stallNotice(stuck, (stall) => showAround(name, now, positionOf(stall))), lossNotice(now.partitions));

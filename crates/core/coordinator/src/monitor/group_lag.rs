@@ -1,15 +1,15 @@
 //! Tracks the lag of one group from sample to sample, and its current problems.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use dohle_protocol::group_observations::{self as wire, GroupLagReport, GroupProblem, LagSample, problem};
+use dohle_protocol::group_observations::{self as wire, GroupLagReport, GroupProblem, LagSample, LagScope, UncommittedPartition, problem};
 use dohle_protocol::observations::HISTORY_MS;
 use dohle_text::duration::span_text;
 
 use super::lags::ProgressByPartition;
-use super::partition_lag::{Missed, PartitionLag, Sample};
+use super::partition_lag::{Commits, Missed, PartitionLag, Sample};
 use super::problems::{self, Context, new_problem};
 use super::series::{Point, Series};
 use crate::limits;
@@ -61,6 +61,9 @@ pub(super) struct GroupLag {
     /// Since when the group has had a subscribed topic without any assigned partition.
     unassigned_since_ms: Option<i64>,
     moved_ms: Option<i64>,
+    left_topics: Vec<String>,
+    /// The isolation levels with which the members were last seen to fetch.
+    isolation: i8,
     /// Whether the group seems to run without members, as the consumers of Flink and Spark do.
     pub(super) is_self_assigned: bool,
     /// The group's current problems. Their `group` field is empty, since a group id may be long.
@@ -92,16 +95,21 @@ impl GroupLag {
         now_ms: i64,
         points_max: usize,
     ) -> Vec<GroupProblem> {
-        self.align(&group.positions, now_ms);
+        self.align(group, now_ms);
+        self.left_topics.clone_from(&group.left_topics);
         let advancing = self.update_partitions(group, progress, now_ms);
         let is_recent = |position: &Position| position.commit_ms > now_ms - limits::LAG_ACTIVE_MS;
         let is_active = !group.members.is_empty() || group.positions.iter().any(is_recent);
         self.active_since_ms = is_active.then(|| self.active_since_ms.unwrap_or(now_ms));
-        let mut samples = group
+        let samples = group
             .positions
             .iter()
             .filter_map(|position| sample_of(group, position, progress, now_ms));
-        self.is_self_assigned = is_active && group.members.is_empty() && samples.any(|sample| sample.is_being_read());
+        let is_being_read = |sample: Sample<'_>| sample.position.offset >= 0 && sample.is_being_read();
+        self.is_self_assigned = is_active && group.members.is_empty() && samples.clone().any(is_being_read);
+        if let levels @ 1.. = samples.fold(0, |levels, sample| levels | sample.isolation()) {
+            self.isolation = levels;
+        }
         self.idle_members = if group.group_type == GroupType::Share {
             0
         } else {
@@ -130,12 +138,14 @@ impl GroupLag {
         std::mem::replace(&mut self.problems, problems)
     }
 
-    /// Adds and removes entries of `partitions`, so that it has the same topic partitions as `positions`, in the same order.
-    fn align(&mut self, positions: &[Position], now_ms: i64) {
+    /// Adds and removes entries of `partitions`, so that it has the same topic partitions as the group's positions, in the same order.
+    fn align(&mut self, group: &GroupSnapshot, now_ms: i64) {
+        let positions = &group.positions;
         let keys = positions.iter().map(|position| (position.topic.as_str(), position.partition));
         if self.partitions.iter().map(PartitionLag::key).eq(keys) {
             return;
         }
+        let reading_since = self.reading_since(group);
         let mut old = std::mem::replace(&mut self.partitions, Vec::with_capacity(positions.len()))
             .into_iter()
             .peekable();
@@ -144,16 +154,40 @@ impl GroupLag {
             while old.next_if(|lag| lag.key() < key).is_some() {}
             let lag = old.next_if(|lag| lag.key() == key).unwrap_or_else(|| {
                 let shared = self.partitions.last().map(|last| &last.topic).filter(|topic| ***topic == *key.0);
-                PartitionLag::new(shared.cloned().unwrap_or_else(|| key.0.into()), position, now_ms)
+                let since_ms = reading_since.get(key.0).copied().unwrap_or(now_ms);
+                PartitionLag::new(shared.cloned().unwrap_or_else(|| key.0.into()), position, since_ms, now_ms)
             });
             self.partitions.push(lag);
         }
+    }
+
+    /// For each topic, the earliest time at which the group is known to have read it.
+    fn reading_since<'a>(&self, group: &'a GroupSnapshot) -> BTreeMap<&'a str, i64> {
+        let mut since = BTreeMap::new();
+        for position in &group.positions {
+            let sampled_ms = self.partition(position).map(|lag| lag.since_ms);
+            let committed_ms = (position.offset >= 0).then_some(position.commit_ms);
+            // A group that was sampled before may have subscribed to the topic only since then.
+            let owner = position.owner.filter(|_| self.partitions.is_empty());
+            let joined_ms = owner.and_then(|owner| group.members.get(owner)?.joined_ms);
+            for time_ms in [sampled_ms, committed_ms, joined_ms].into_iter().flatten() {
+                let earliest_ms: &mut i64 = since.entry(position.topic.as_str()).or_insert(time_ms);
+                *earliest_ms = time_ms.min(*earliest_ms);
+            }
+        }
+        since
     }
 
     /// Updates each partition's lag. Returns for each member whether it has recently committed progress.
     fn update_partitions(&mut self, group: &GroupSnapshot, progress: &ProgressByPartition, now_ms: i64) -> Vec<bool> {
         let mut advancing = vec![false; group.members.len()];
         let mut busy = vec![false; group.members.len()];
+        // The partitions of a share group have a start offset of their own, which the group's settings choose.
+        let committed = group
+            .positions
+            .iter()
+            .filter(|it| it.offset >= 0 && group.group_type != GroupType::Share);
+        let committed_topics = BTreeSet::from_iter(committed.map(|position| position.topic.as_str()));
         self.losses.retain(|loss| loss.is_pending || loss.last_ms > now_ms - HISTORY_MS);
         self.losses.iter_mut().for_each(|loss| loss.is_pending = false);
         for (lag, position) in self.partitions.iter_mut().zip(&group.positions) {
@@ -161,7 +195,11 @@ impl GroupLag {
                 lag.on_unknown_end();
                 continue;
             };
-            let change = lag.update(&sample);
+            let commits = Commits {
+                in_group: !committed_topics.is_empty(),
+                in_topic: committed_topics.contains(position.topic.as_str()),
+            };
+            let change = lag.update(&sample, commits);
             if change.has_moved {
                 self.moved_ms = Some(now_ms);
             }
@@ -327,6 +365,23 @@ impl GroupLag {
             .any(|point| point.records > 0 && point.time_ms > now_ms - HISTORY_MS)
     }
 
+    /// What tools need to know beyond the committed offsets to arrive at the same lag. Its `group` field is empty.
+    pub(super) fn scope(&self, is_visible: &dyn Fn(&str) -> bool) -> LagScope {
+        let uncommitted = self.partitions.iter().filter_map(|lag| {
+            Some(UncommittedPartition {
+                start_offset: lag.uncommitted_start().filter(|_| is_visible(&lag.topic))?,
+                topic: lag.topic.to_string(),
+                partition: lag.partition,
+                ..UncommittedPartition::default()
+            })
+        });
+        LagScope {
+            left_topics: self.left_topics.iter().filter(|topic| is_visible(topic)).cloned().collect(),
+            uncommitted: uncommitted.collect(),
+            ..LagScope::default()
+        }
+    }
+
     /// Builds the group's lag report. `group` is its current state, if this broker coordinates it.
     pub(super) fn report(&self, group: Option<&GroupSnapshot>, is_visible: &dyn Fn(&str) -> bool) -> GroupLagReport {
         let mut report = GroupLagReport::default();
@@ -346,6 +401,10 @@ impl GroupLag {
         }
         let Some(group) = group else { return report };
         report.is_coordinator = true;
+        report.group_type = group.group_type.name().to_owned();
+        report.state = group.state.name().to_owned();
+        report.members = group.members.len() as i32;
+        report.isolation = self.isolation;
         report.idle_members = self.idle_members as i32;
         report.missed_records = self
             .losses
@@ -413,8 +472,12 @@ impl Loss {
         let Missed { deleted, skipped } = self.missed;
         message += &match skipped {
             0 => ": they were deleted before it got them".to_owned(),
+            _ if deleted == 0 => ": auto.offset.reset skipped them".to_owned(),
             _ => format!(": {deleted} were deleted before it got them, and auto.offset.reset skipped another {skipped}"),
         };
-        new_problem(problem::MISSED_RECORDS, Some(&self.topic), None, message)
+        GroupProblem {
+            is_only_skipped: deleted == 0,
+            ..new_problem(problem::MISSED_RECORDS, Some(&self.topic), None, message)
+        }
     }
 }

@@ -14,6 +14,8 @@ use crate::snapshot::GroupSnapshot;
 pub struct History {
     groups: BTreeMap<String, GroupHistory>,
     bytes: usize,
+    /// When partitions were added, by topic and the index of the first new one.
+    additions: BTreeMap<String, BTreeMap<i32, i64>>,
     /// The time of the latest event that was dropped to stay within the memory limit.
     dropped_ms: Option<i64>,
 }
@@ -69,8 +71,29 @@ impl History {
         })
     }
 
-    /// Sets [`crate::MemberInfo::joined_ms`] of the group's members.
-    pub fn add_join_times(&self, group: &mut GroupSnapshot) {
+    /// Records that an existing topic has got partitions, from the index `first` on.
+    pub fn on_partitions_added(&mut self, topic: &str, first: i32, now_ms: i64) {
+        self.additions.entry(topic.to_owned()).or_default().insert(first, now_ms);
+        if self.additions.values().map(BTreeMap::len).sum::<usize>() > limits::PARTITION_ADDITIONS_MAX {
+            let oldest_ms = self.additions.values().flat_map(BTreeMap::values).copied().min();
+            self.additions.retain(|_, additions| {
+                additions.retain(|_, time_ms| Some(*time_ms) != oldest_ms);
+                !additions.is_empty()
+            });
+        }
+    }
+
+    pub fn on_topic_deleted(&mut self, topic: &str) {
+        self.additions.remove(topic);
+    }
+
+    /// Sets [`crate::MemberInfo::joined_ms`] of the group's members, and [`crate::Position::added_ms`] of its partitions.
+    pub fn add_times(&self, group: &mut GroupSnapshot) {
+        for position in &mut group.positions {
+            let additions = self.additions.get(&position.topic);
+            let addition = additions.and_then(|additions| additions.range(..=position.partition).next_back());
+            position.added_ms = addition.map(|(_, time_ms)| *time_ms);
+        }
         let events = self.groups.get(&group.id).into_iter().flat_map(|history| &history.events);
         let joins = events.filter(|event| matches!(event.cause, Cause::Joined | Cause::Restarted));
         let times = BTreeMap::from_iter(joins.filter_map(|event| Some((&event.member.as_ref()?.id, event.time_ms))));

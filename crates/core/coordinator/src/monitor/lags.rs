@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use dohle_protocol::group_observations::{GroupLagReport, GroupProblem, problem};
+use dohle_protocol::group_observations::{GroupLagReport, GroupProblem, LagScope, problem};
 use dohle_protocol::observations::{Event, HISTORY_MS, ObservationRequest};
 use dohle_protocol::partition_progress::{PartitionProgress, WantedPartition};
 
@@ -157,7 +157,31 @@ impl Lags {
 
     /// Builds a group's lag report for the topics that pass `is_visible`. `group` is its current state, if this broker coordinates it.
     pub fn report(&self, group_id: &str, group: Option<&GroupSnapshot>, is_visible: &dyn Fn(&str) -> bool) -> Option<GroupLagReport> {
-        Some(self.groups.get(group_id)?.report(group, is_visible))
+        match self.groups.get(group_id) {
+            Some(lag) => Some(lag.report(group, is_visible)),
+            None => group.map(|group| GroupLagReport {
+                idle_members: -1,
+                missed_records: -1,
+                ..GroupLag::default().report(Some(group), is_visible)
+            }),
+        }
+    }
+
+    /// The scopes of the groups whose lag does not follow from their committed offsets alone.
+    pub fn scopes<'a>(&'a self, group_id: Option<&'a str>, is_visible: &'a dyn Fn(&str) -> bool) -> impl Iterator<Item = LagScope> + 'a {
+        let wanted = self
+            .groups
+            .iter()
+            .filter(move |(id, _)| group_id.is_none_or(|wanted| wanted == id.as_str()));
+        let present = wanted.filter(|(_, lag)| lag.round >= self.round);
+        present.filter_map(move |(id, lag)| {
+            let scope = lag.scope(is_visible);
+            let is_needed = !scope.left_topics.is_empty() || !scope.uncommitted.is_empty();
+            is_needed.then(|| LagScope {
+                group: id.clone(),
+                ..scope
+            })
+        })
     }
 
     pub fn timeline(&self, request: &ObservationRequest) -> Vec<Event> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use dohle_protocol::partition_progress::{NOTHING_TO_READ, OffsetAge, PartitionProgress, PartitionReader, SkippedRange};
 use dohle_protocol::placement::java_hash;
 
+use super::first_read::FirstRead;
 use super::rhythm::TransactionRhythm;
 use crate::event::MemberInfo;
 use crate::limits;
@@ -29,6 +30,19 @@ impl Sample<'_> {
         let is_recent = |reader: &&PartitionReader| reader.idle_ms < limits::LAG_FETCH_IDLE_MS;
         let nearest = own.clone().filter(is_recent).min_by_key(|reader| reader.next_offset);
         nearest.or_else(|| own.min_by_key(|reader| reader.idle_ms))
+    }
+
+    /// The isolation level of the assigned member. It is unknown if another consumer with its client id uses the other level.
+    pub(super) fn isolation(&self) -> i8 {
+        let Some(own) = self.reader() else { return 0 };
+        let is_rival = |it: &&PartitionReader| it.client_hash == own.client_hash && it.idle_ms < own.idle_ms + limits::LAG_FETCH_IDLE_MS;
+        let is_certain = self
+            .progress
+            .readers
+            .iter()
+            .filter(is_rival)
+            .all(|it| it.isolation == own.isolation);
+        if is_certain { own.isolation } else { 0 }
     }
 
     /// Whether some consumer reads the partition at or after the group's offset, or may do so without the leader knowing.
@@ -57,6 +71,13 @@ pub(super) struct PartitionLag {
     next_offset: i64,
     /// The high watermark; -1 if the leader has not reported it.
     end: i64,
+    log_start: i64,
+    /// Present until the group has committed an offset.
+    first_read: Option<Box<FirstRead>>,
+    /// Whether the partition adds to the lag even without an offset. It does once the group is known to commit.
+    counts_uncommitted: bool,
+    /// The time of the first sample.
+    pub(super) since_ms: i64,
     sampled_ms: i64,
     /// When the record at `next_offset` was written.
     written_ms: i64,
@@ -84,6 +105,13 @@ pub(super) struct Change {
     pub(super) missed: Missed,
 }
 
+/// Where a group has committed offsets.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Commits {
+    pub(super) in_group: bool,
+    pub(super) in_topic: bool,
+}
+
 /// The numbers of records that a group never consumed.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Missed {
@@ -99,8 +127,15 @@ impl Missed {
 }
 
 impl PartitionLag {
-    pub(super) fn new(topic: Arc<str>, position: &Position, now_ms: i64) -> PartitionLag {
+    /// `reading_since_ms` is a time at which the group is known to have read the topic.
+    pub(super) fn new(topic: Arc<str>, position: &Position, reading_since_ms: i64, now_ms: i64) -> PartitionLag {
+        let added_ms = position.added_ms.filter(|added_ms| reading_since_ms < *added_ms);
+        let is_new = added_ms.is_some_and(|added_ms| now_ms - added_ms < limits::LAG_NEW_PARTITION_MS);
         PartitionLag {
+            log_start: 0,
+            first_read: (position.offset < 0 || is_new).then(|| Box::new(FirstRead::new(added_ms.is_some()))),
+            counts_uncommitted: false,
+            since_ms: now_ms,
             topic,
             partition: position.partition,
             offset: position.offset,
@@ -135,9 +170,21 @@ impl PartitionLag {
         }
     }
 
-    /// The lag in records, or `None` if the high watermark is unknown or no offset is committed.
+    /// The records in the log that the group has not committed. `None` if the high watermark is unknown, or the group never commits.
     pub(super) fn records(&self) -> Option<i64> {
-        (self.end >= 0 && self.offset >= 0).then(|| (self.end - self.offset).saturating_sub(self.settled).max(0))
+        let offset = if self.offset >= 0 { self.offset } else { self.uncommitted_start()? };
+        (self.end >= 0).then(|| {
+            (self.end - offset)
+                .saturating_sub(self.settled)
+                .min(self.end - self.log_start)
+                .max(0)
+        })
+    }
+
+    /// The offset from which the lag counts, if the partition adds to it without a committed offset.
+    pub(super) fn uncommitted_start(&self) -> Option<i64> {
+        let first_read = self.first_read.as_ref().filter(|_| self.offset < 0 && self.counts_uncommitted);
+        first_read.map(|it| it.start_offset())
     }
 
     pub(super) fn has_records_to_read(&self) -> bool {
@@ -152,6 +199,8 @@ impl PartitionLag {
     pub(super) fn lag_ms(&self) -> Option<i64> {
         match self.has_records_to_read() {
             true => (self.written_ms >= 0).then(|| (self.sampled_ms - self.written_ms).max(0)),
+            // The age of the records that were there before an owner came is not read from the log.
+            false if self.offset < 0 && self.records() > Some(0) => None,
             false => (self.end >= 0).then_some(0),
         }
     }
@@ -167,10 +216,14 @@ impl PartitionLag {
         self.stalled_ms = 0;
     }
 
-    pub(super) fn update(&mut self, sample: &Sample<'_>) -> Change {
+    pub(super) fn update(&mut self, sample: &Sample<'_>, commits: Commits) -> Change {
         let position = sample.position;
-        let missed = self.count_missed(sample);
+        let mut missed = self.count_skipped_start(sample, commits.in_topic);
+        self.count_missed(sample, &mut missed);
+        self.counts_uncommitted = commits.in_group;
+        self.log_start = sample.progress.log_start_offset;
         let has_moved = (position.offset, position.settled) != (self.offset, self.settled);
+        let is_unread = position.offset < 0 && !self.is_owned();
         self.update_stall(sample, has_moved);
         self.transactions.update(sample.now_ms, sample.progress.open_ms);
         if position.offset != self.offset {
@@ -179,7 +232,7 @@ impl PartitionLag {
         }
         self.offset = position.offset;
         self.settled = position.settled;
-        if self.next_offset < 0 {
+        if self.next_offset < 0 || is_unread {
             // Regardless of `auto.offset.reset`, the group must read the records written from now on.
             self.next_offset = sample.progress.high_watermark;
         }
@@ -281,15 +334,33 @@ impl PartitionLag {
         };
     }
 
+    /// Counts the records that the group has skipped before its first commit in the partition.
+    fn count_skipped_start(&mut self, sample: &Sample<'_>, reads_topic: bool) -> Missed {
+        let has_offset = sample.position.offset >= 0;
+        if !has_offset {
+            self.first_read.get_or_insert_with(|| Box::new(FirstRead::new(false)));
+        }
+        let previous_ms = self.sampled_ms;
+        let skipped = self.first_read.as_mut().and_then(|it| it.update(sample, reads_topic, previous_ms));
+        if has_offset {
+            self.first_read = None;
+        }
+        let Some((from, to)) = skipped else { return Missed::default() };
+        let deleted = self.count_range(from, to.min(sample.progress.log_start_offset));
+        Missed {
+            deleted,
+            skipped: self.count_range(from, to),
+        }
+    }
+
     /// Counts the records missed since the last sample: those deleted before the consumer fetched them, and those that `auto.offset.reset`
     /// skipped. A consumer may still process deleted records from its buffer.
-    fn count_missed(&mut self, sample: &Sample<'_>) -> Missed {
+    fn count_missed(&mut self, sample: &Sample<'_>, missed: &mut Missed) {
         let Sample { position, progress, .. } = sample;
         if progress.high_watermark < self.counted_until {
             // The high watermark has gone back, so the topic has been recreated: count missed records from offset 0 again.
             self.counted_until = 0;
         }
-        let mut missed = Missed::default();
         for skip in &progress.skips {
             if self.is_own(skip, sample) {
                 missed.deleted += self.count_range(skip.from_offset, skip.to_offset.min(progress.log_start_offset));
@@ -297,7 +368,7 @@ impl PartitionLag {
             }
         }
         if position.offset < 0 {
-            return missed;
+            return;
         }
         let has_stalled = position.offset == self.offset;
         let committed = if has_stalled { self.next_offset } else { position.offset };
@@ -309,7 +380,6 @@ impl PartitionLag {
         if !is_last_offset || is_known_record {
             missed.deleted += self.count_range(next, progress.log_start_offset);
         }
-        missed
     }
 
     /// Whether a consumer of this group skipped this range since the last sample.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dohle_coordinator::monitor::{LagTotals, Lags, ProgressByPartition};
-use dohle_coordinator::{GroupSnapshot, GroupType, MemberInfo, Position, limits};
+use dohle_coordinator::{GroupSnapshot, GroupState, GroupType, MemberInfo, Position, limits};
 use dohle_protocol::group_observations::problem;
 use dohle_protocol::partition_progress::{
     NOTHING_TO_READ, OffsetAge, PartitionProgress, PartitionReader, SkippedRange, UNKNOWN, WantedPartition,
@@ -36,6 +36,8 @@ fn group(id: &str) -> GroupSnapshot {
     GroupSnapshot {
         id: id.to_owned(),
         group_type: GroupType::Classic,
+        state: GroupState::Stable,
+        left_topics: Vec::new(),
         is_streams: false,
         members: vec![MemberInfo::new("member", None, "app", "/10.0.0.1")],
         idle_members: 0,

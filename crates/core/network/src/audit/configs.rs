@@ -24,8 +24,9 @@ fn type_name(resource_type: i8) -> &'static str {
     }
 }
 
-fn shown_value(resource_type: i8, key: &str, value: Option<&str>) -> Value {
-    let is_public = match resource_type {
+/// Whether the key is known not to hold a secret.
+pub fn is_public_setting(resource_type: i8, key: &str) -> bool {
+    match resource_type {
         ConfigResource::TOPIC => topic_key(key).is_some(),
         // A key that cannot be altered may hold a URL with a password.
         ConfigResource::BROKER => broker_key(key).is_some_and(|key| !key.is_sensitive() && !key.is_read_only()),
@@ -33,7 +34,11 @@ fn shown_value(resource_type: i8, key: &str, value: Option<&str>) -> Value {
         ConfigResource::CLIENT_METRICS => CLIENT_METRICS_KEYS.iter().any(|known| known.name == key),
         ConfigResource::GROUP => group_key(key).is_some(),
         _ => false,
-    };
+    }
+}
+
+fn shown_value(resource_type: i8, key: &str, value: Option<&str>) -> Value {
+    let is_public = is_public_setting(resource_type, key);
     value.map(|value| if is_public { value } else { "[hidden]" }).into()
 }
 

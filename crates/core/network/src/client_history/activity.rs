@@ -69,6 +69,8 @@ pub(crate) struct Activity {
     pub(crate) has_new_producer: bool,
     /// The Produce requests since the last collection.
     pub(crate) window: WindowUse,
+    /// The isolation level of the latest Fetch, as in [`dohle_protocol::group_observations::isolation`].
+    pub(crate) isolation: i8,
     /// Whether the connection is queued to have its counts moved into the broker's client history.
     pub(crate) is_listed: bool,
     /// When the oldest entry of `counts` was created.

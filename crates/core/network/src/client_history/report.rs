@@ -163,8 +163,9 @@ impl ClientHistory {
         let mut episodes = Vec::new();
         for (key @ (cause, names), row) in rows() {
             let is_quiet = is_quiet(*cause, row);
-            let is_wanted =
-                query.wants_client(row) && !query.is_of_other_resource(names) && (!is_quiet || query.request.client_id.is_some());
+            // A quota names no group. The tool finds out whether it throttles a member of the requested one.
+            let is_of_subject = matches!(cause, Cause::Throttled(_)) || !query.is_of_other_resource(names);
+            let is_wanted = query.wants_client(row) && is_of_subject && (!is_quiet || query.request.client_id.is_some());
             if !is_wanted || is_redundant(*cause, row) || !query.is_visible(names) {
                 continue;
             }

@@ -19,6 +19,8 @@ pub(super) struct Traffic {
     pub(super) timestamp_age_ms: Option<i64>,
     /// The latest summary of how a producer sends, and its time.
     pub(super) window: Option<(i64, ProducerWindow)>,
+    /// The isolation level of a recent read.
+    pub(super) isolation: i8,
 }
 
 impl Weighted for Traffic {
@@ -51,6 +53,7 @@ impl Traffic {
             records_per_second: rate(&self.records),
             peak_bytes_per_second: (signed(self.peak.0) / (CLIENT_SLOT_MS / 1_000)).max(rate(&self.bytes)),
             timestamp_age_ms: self.timestamp_age_ms.unwrap_or(NO_TIMESTAMP),
+            isolation: self.isolation,
             ..ClientTraffic::default()
         }
     }

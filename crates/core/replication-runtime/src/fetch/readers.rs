@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 
+use dohle_protocol::group_observations::isolation;
 use dohle_protocol::partition_progress::{PartitionProgress, PartitionReader, SkippedRange};
 use dohle_protocol::placement::java_hash;
 use parking_lot::Mutex;
@@ -18,6 +19,7 @@ pub struct Consumer {
     /// The hash of the client id in the upper 32 bits, and the connection's number in the lower 32 bits. Never 0.
     key: u64,
     steady_ms: i64,
+    is_read_committed: bool,
 }
 
 impl Consumer {
@@ -26,7 +28,12 @@ impl Consumer {
         Consumer {
             key: key.max(1),
             steady_ms,
+            is_read_committed: false,
         }
+    }
+
+    pub(crate) fn reading_committed(self, is_read_committed: bool) -> Consumer {
+        Consumer { is_read_committed, ..self }
     }
 }
 
@@ -48,6 +55,8 @@ struct Table {
 #[derive(Debug, Default)]
 struct Slot {
     key: AtomicU64,
+    first_offset: AtomicI64,
+    is_read_committed: AtomicBool,
     next_offset: AtomicI64,
     read_at_ms: AtomicI64,
     /// Whether the consumer has requested `next_offset` and got OFFSET_OUT_OF_RANGE.
@@ -62,13 +71,15 @@ struct Skip {
 }
 
 impl Table {
-    /// The consumer's slot. A new consumer replaces the one that has been idle for the longest time.
-    fn slot(&self, consumer: Consumer) -> &Slot {
+    /// The slot of a consumer that fetches `offset`. A new consumer replaces the one that has been idle for the longest time.
+    fn slot(&self, consumer: Consumer, offset: i64) -> &Slot {
         let known = self.slots.iter().find(|slot| slot.key.load(Relaxed) == consumer.key);
         known.unwrap_or_else(|| {
             let oldest = self.slots.iter().min_by_key(|slot| slot.read_at_ms.load(Relaxed));
             let slot = oldest.expect("there are slots");
             slot.key.store(consumer.key, Relaxed);
+            slot.first_offset.store(offset, Relaxed);
+            slot.is_read_committed.store(consumer.is_read_committed, Relaxed);
             slot.is_out_of_range.store(false, Relaxed);
             slot
         })
@@ -87,7 +98,7 @@ impl Table {
 impl Readers {
     pub(crate) fn on_read(&self, consumer: Consumer, offset: i64, next_offset: i64) {
         let table = self.0.get_or_init(Box::default);
-        let slot = table.slot(consumer);
+        let slot = table.slot(consumer, offset);
         if slot.is_out_of_range.load(Relaxed) {
             slot.is_out_of_range.store(false, Relaxed);
             let from_offset = slot.next_offset.load(Relaxed);
@@ -105,7 +116,7 @@ impl Readers {
 
     #[cold]
     pub(crate) fn on_out_of_range(&self, consumer: Consumer, offset: i64) {
-        let slot = self.0.get_or_init(Box::default).slot(consumer);
+        let slot = self.0.get_or_init(Box::default).slot(consumer, offset);
         // Keep the first offset that was out of range: the reset target may be deleted too before the consumer reads it.
         if !slot.is_out_of_range.swap(true, Relaxed) {
             slot.next_offset.store(offset, Relaxed);
@@ -121,6 +132,8 @@ impl Readers {
             client_hash: client_hash(slot.key.load(Relaxed)),
             next_offset: slot.next_offset.load(Relaxed),
             idle_ms: (steady_ms - slot.read_at_ms.load(Relaxed)).max(0),
+            first_offset: slot.first_offset.load(Relaxed),
+            isolation: isolation::of(slot.is_read_committed.load(Relaxed)),
             ..PartitionReader::default()
         };
         progress.readers = used.map(reader).collect();
@@ -178,6 +191,7 @@ mod tests {
         );
         assert_eq!(skips, [(java_hash("app"), 10, 50, 500)]);
         assert_eq!(Vec::from_iter(progress.readers.iter().map(|it| it.next_offset)), [60, 80, 55]);
+        assert_eq!(Vec::from_iter(progress.readers.iter().map(|it| it.first_offset)), [10, 0, 900]);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Reports the state of a partition to the coordinator of groups that consume it.
 
 use dohle_protocol::ErrorCode;
+use dohle_protocol::cluster_observations::PartitionAborts;
 use dohle_protocol::id::{LeaderEpoch, Offset};
 use dohle_protocol::partition_progress::{NOTHING_TO_READ, OffsetAge, PartitionProgress, UNKNOWN, WantedPartition};
 use dohle_service::clock;
@@ -12,11 +13,13 @@ use crate::fetch::partition_view::PartitionView;
 impl LocalReplica {
     /// Reports the partition's offsets and consumers. Fails unless this broker leads it. Blocks.
     pub fn progress(&self, wanted: &WantedPartition) -> Result<PartitionProgress, ErrorCode> {
-        let (view, config, open) = {
-            let State { replica, storage, .. } = &mut *self.lock_for_request()?;
+        let (view, config, open, leader_epoch) = {
+            let state = &mut *self.lock_for_request()?;
+            let leader_epoch = state.role().leader_epoch();
+            let State { replica, storage, .. } = state;
             let view = replica.view(storage, LeaderEpoch::NONE, true)?;
             let open = storage.log.producers().open_transactions().next();
-            (view, LogConfig::clone(storage.log.config()), open)
+            (view, LogConfig::clone(storage.log.config()), open, leader_epoch)
         };
         if !view.is_settled {
             return Err(ErrorCode::OffsetNotAvailable);
@@ -30,10 +33,25 @@ impl LocalReplica {
             open_ms: open.map_or(0, |open| (now_ms - open.since_ms).max(0)),
             retention_ms: if config.delete { config.retention_ms } else { UNKNOWN },
             offsets: self.ages(&view, &config, wanted, now_ms),
+            leader_epoch: leader_epoch.0,
+            aborts: Vec::from_iter(wanted.with_aborts.then(|| self.aborts(&view)).flatten()),
             ..PartitionProgress::default()
         };
         self.readers.report(clock::steady_ms(), &mut progress);
         Ok(progress)
+    }
+
+    fn aborts(&self, view: &PartitionView) -> Option<PartitionAborts> {
+        let (count, latest) = view.log.count_aborted(view.log_start_offset.max(view.log.log_start_offset()))?;
+        Some(PartitionAborts {
+            topic: self.topic.to_string(),
+            partition: self.partition.0,
+            transactions: count as i64,
+            producer_id: latest.producer_id.0,
+            first_offset: latest.first_offset.0,
+            last_offset: latest.last_offset.0,
+            ..PartitionAborts::default()
+        })
     }
 
     /// The age and the time to expiry of each wanted offset. Unreadable ones stay unknown; fetches and the scrubber report the damage.

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::PartitionImage;
-use dohle_protocol::id::BrokerId;
+use dohle_protocol::cluster_observations::{ThrottledReplicas, ThrottledTopic};
+use dohle_protocol::id::{BrokerId, PartitionIndex};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::limits::{REPLICATION_THROTTLE_BURST, REPLICATION_THROTTLE_RECHECK, REPLICATION_THROTTLE_WINDOW};
 use crate::local_replica::LocalReplica;
+use crate::replica_node::ReplicaNode;
 
 const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
@@ -86,6 +88,41 @@ impl LeaderThrottle {
 
 pub(crate) fn applies_to_follower(image: &ClusterImage, replica: &LocalReplica, me: BrokerId) -> bool {
     is_out_of_sync(image, replica, me) && is_listed(image, FOLLOWER_REPLICAS, replica, me)
+}
+
+impl ReplicaNode {
+    /// For each throttle of this broker, the partitions in which it holds back a replica whose broker is in service.
+    pub fn throttled_replicas(&self) -> Vec<ThrottledReplicas> {
+        let (image, settings) = (self.quorum.image(), self.settings.load());
+        let me = self.services.me;
+        let is_behind = |partition: &PartitionImage, id: BrokerId| {
+            partition.replicas.contains(&id) && !partition.isr.contains(&id) && image.brokers().is_active(id)
+        };
+        let as_leader = |it: &PartitionImage| it.leader == me && it.replicas.iter().any(|id| is_behind(it, *id));
+        let as_follower = |it: &PartitionImage| is_behind(it, me);
+        let report = |setting: &str, rate: Option<u64>, key: &str, is_held_back: &dyn Fn(&PartitionImage) -> bool| {
+            let bytes_per_second = i64::try_from(rate?).ok()?;
+            let topics = image.topics().iter().filter_map(|topic| {
+                let listed = image.configs().topic(&topic.name).get(key)?;
+                let is_throttled = |(index, it): &(&PartitionIndex, &PartitionImage)| is_held_back(it) && lists(listed, index.0, me.0);
+                let partitions = Vec::from_iter(topic.partitions.iter().filter(is_throttled).map(|(index, _)| index.0));
+                (!partitions.is_empty()).then(|| ThrottledTopic {
+                    topic: topic.name.to_string(),
+                    partitions,
+                    ..ThrottledTopic::default()
+                })
+            });
+            Some(ThrottledReplicas {
+                setting: format!("{setting}.replication.throttled.rate"),
+                bytes_per_second,
+                topics: topics.collect(),
+                ..ThrottledReplicas::default()
+            })
+        };
+        let leader = report("leader", settings.leader_bytes_per_second_max, LEADER_REPLICAS, &as_leader);
+        let follower = report("follower", settings.follower_bytes_per_second_max, FOLLOWER_REPLICAS, &as_follower);
+        follower.into_iter().chain(leader).collect()
+    }
 }
 
 fn is_out_of_sync(image: &ClusterImage, replica: &LocalReplica, broker: BrokerId) -> bool {

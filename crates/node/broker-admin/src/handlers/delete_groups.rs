@@ -18,12 +18,13 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let begun: Vec<_> = named
         .map(|id| {
             let request = GroupRequest::DeleteGroup(id.clone());
+            let deletions = broker.groups.offset_deletions(&id);
             let pending = broker.groups.begin(&caller, &id, request);
-            (id, pending)
+            (id, deletions, pending)
         })
         .collect();
     let mut response = DeleteGroupsResponse::default();
-    for (group_id, pending) in begun {
+    for (group_id, deletions, pending) in begun {
         let result = match pending {
             Ok(pending) => pending.response().await,
             Err(error) => Err(error),
@@ -33,6 +34,9 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
             Ok(other) => unreachable!("the response to DeleteGroup is not {other:?}"),
             Err(error) => error,
         };
+        if error.is_none() {
+            broker.groups.on_offsets_changed(ctx, &group_id, deletions);
+        }
         audit::done(ctx, error.code(), format_args!("group {group_id} deleted"));
         response.results.push(DeletableGroupResult {
             group_id,

@@ -61,8 +61,6 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     let mut unknown_tagged_fields = TaggedFields::default();
     // Ignore a tagged field that does not decode: another client may use the same tag.
     if let Ok(Some(wanted)) = attached(&request.unknown_tagged_fields) {
-        Box::pin(broker.groups.refresh_lags()).await;
-        broker.client_observer.collect().await;
         let observations = Box::pin(observations::observe_all(broker, ctx, &wanted)).await;
         if let Err(error) = attach(&observations, &mut unknown_tagged_fields) {
             tracing::warn!("cannot encode this broker's observations: {error}");

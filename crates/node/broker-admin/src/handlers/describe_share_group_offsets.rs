@@ -60,12 +60,29 @@ pub(crate) async fn handle(
     response
 }
 
-async fn describe(
+/// The start offsets of a share group by topic and partition, for the record of a reset. Empty if they are not available.
+pub(super) async fn start_offsets(broker: &BrokerState, ctx: &RequestContext, group_id: &str) -> BTreeMap<(String, i32), i64> {
+    let image = broker.quorum.image();
+    let all = DescribeShareGroupOffsetsRequestGroup {
+        group_id: group_id.to_owned(),
+        topics: None,
+        ..Default::default()
+    };
+    let topics = topics_of(broker, ctx, &image, all).await.unwrap_or_default();
+    let states = summaries(broker, &image, group_id, &topics).await.unwrap_or_default();
+    let named = |((id, index), state): ((Uuid, i32), ShareState)| {
+        Some(((image.topic_by_id(TopicId(id))?.name.to_string(), index), state.start_offset))
+    };
+    states.into_iter().filter_map(named).collect()
+}
+
+/// The requested partitions, or all of the group, without their state.
+async fn topics_of(
     broker: &BrokerState,
     ctx: &RequestContext,
+    image: &ClusterImage,
     group: DescribeShareGroupOffsetsRequestGroup,
 ) -> Result<Vec<Topic>, ErrorCode> {
-    let image = broker.quorum.image();
     let mut topics: Vec<Topic> = match group.topics {
         Some(topics) => {
             let id_of = |name: &str| image.topic(name).map_or(Uuid::nil(), |topic| topic.id.0);
@@ -86,7 +103,18 @@ async fn describe(
     };
     // As in Kafka, unknown topics come last.
     topics.sort_by_key(|topic| topic.topic_id.is_nil());
-    let states = summaries(broker, &image, &group.group_id, &topics).await?;
+    Ok(topics)
+}
+
+async fn describe(
+    broker: &BrokerState,
+    ctx: &RequestContext,
+    group: DescribeShareGroupOffsetsRequestGroup,
+) -> Result<Vec<Topic>, ErrorCode> {
+    let image = broker.quorum.image();
+    let group_id = group.group_id.clone();
+    let mut topics = topics_of(broker, ctx, &image, group).await?;
+    let states = summaries(broker, &image, &group_id, &topics).await?;
     let has_lag = |state: &ShareState| state.start_offset >= 0 && state.delivery_complete_count >= 0;
     let lagging = states.iter().filter(|(_, state)| has_lag(state));
     let lagging = lagging.filter_map(|((id, index), _)| Some((&*image.topic_by_id(TopicId(*id))?.name, *index)));

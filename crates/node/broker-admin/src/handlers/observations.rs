@@ -1,9 +1,12 @@
 //! Collects this broker's diagnostics (events, timings, client problems) for Dohle's tools, attached to the DescribeCluster response.
 
+use std::collections::BTreeSet;
+
+use dohle_broker::cluster_history::Resource;
 use dohle_broker::state::BrokerState;
 use dohle_network::{ClientAuthorizer, RequestContext};
 use dohle_protocol::ApiKey;
-use dohle_protocol::acl::{Operation, ResourceType};
+use dohle_protocol::acl::{CLUSTER_NAME, Operation, ResourceType};
 use dohle_protocol::observations::{Event, HISTORY_MS, ObservationRequest, Observations};
 use dohle_replication_runtime::timings;
 use dohle_service::clock;
@@ -23,7 +26,7 @@ impl Visibility<'_> {
         self.may(Operation::Describe, resource_type, name)
     }
 
-    fn group(&self, id: &str) -> bool {
+    pub(super) fn group(&self, id: &str) -> bool {
         self.sees(ResourceType::Group, id)
     }
 
@@ -34,6 +37,15 @@ impl Visibility<'_> {
     pub(super) fn cluster(&self) -> bool {
         let authorizer = self.0.as_ref();
         authorizer.is_none_or(|authorizer| authorizer.may_cluster_silently(Operation::Describe))
+    }
+
+    /// Whether the caller may read the settings of the resource.
+    pub(super) fn configs(&self, resource: Resource<'_>) -> bool {
+        match resource {
+            Resource::Cluster => self.may(Operation::DescribeConfigs, ResourceType::Cluster, CLUSTER_NAME),
+            Resource::Topic(name) => self.may(Operation::DescribeConfigs, ResourceType::Topic, name),
+            Resource::Group(id) => self.may(Operation::DescribeConfigs, ResourceType::Group, id),
+        }
     }
 
     fn event(&self, event: &Event) -> bool {
@@ -61,6 +73,9 @@ pub(super) fn observe(broker: &BrokerState, ctx: &RequestContext, request: &Obse
     cluster_observations::add(broker, request, &visibility, &mut observations);
     let (sees_group, sees_topic) = (|id: &str| visibility.group(id), |name: &str| visibility.topic(name));
     broker.groups.observe(request, &sees_group, &sees_topic, &mut observations);
+    broker
+        .groups
+        .report_resets(request, &sees_topic, visibility.cluster(), &mut observations);
     let may = |operation, resource_type, name: &str| visibility.may(operation, resource_type, name);
     broker.client_observer.report(ctx, request, &may, &mut observations);
     let sees_transactional_id = |id: &str| visibility.sees(ResourceType::TransactionalId, id);
@@ -78,6 +93,18 @@ pub(super) fn observe(broker: &BrokerState, ctx: &RequestContext, request: &Obse
 
 /// Collects this broker's diagnostics, including the reports of the log directories, which need disk reads.
 pub(super) async fn observe_all(broker: &BrokerState, ctx: &RequestContext, request: &ObservationRequest) -> Observations {
+    if !request.aborts_of.is_empty() {
+        let topics = {
+            let visibility = Visibility(broker.authorizer.for_request(ApiKey::DescribeCluster, ctx));
+            BTreeSet::from_iter(request.aborts_of.iter().map(String::as_str).filter(|name| visibility.topic(name)))
+        };
+        return Observations {
+            aborts: cluster_observations::aborts(broker, &topics).await,
+            ..Observations::default()
+        };
+    }
+    Box::pin(broker.groups.refresh_lags()).await;
+    broker.client_observer.collect().await;
     let sees_cluster = Visibility(broker.authorizer.for_request(ApiKey::DescribeCluster, ctx)).cluster();
     let directories = match sees_cluster {
         true => cluster_observations::directories(broker, request).await,

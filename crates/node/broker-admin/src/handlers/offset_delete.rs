@@ -1,7 +1,7 @@
 //! OffsetDelete: deletes a group's committed offsets for topics that it does not subscribe to.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use dohle_broker::handlers::audit;
@@ -19,6 +19,7 @@ use dohle_protocol::messages::offset_delete::{
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, mut request: OffsetDeleteRequest) -> OffsetDeleteResponse {
     let unknown = take_unknown(broker, &mut request);
     let group = request.group_id.clone();
+    let mut deletions = broker.groups.offset_deletions(&group);
     let caller = caller::anonymous(ctx);
     let pending = broker.groups.ask_named(&caller, &group, GroupRequest::DeleteOffsets(request));
     let mut response = match pending.await {
@@ -32,10 +33,15 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, mut 
     if response.error_code == ErrorCode::None.code() {
         response.topics = merged(unknown, response.topics);
     }
+    let mut deleted = HashSet::new();
     for topic in &response.topics {
         let outcomes = topic.partitions.iter().map(|it| (it.partition_index, it.error_code));
         audit::done_in(ctx, format_args!("offsets of group {group} deleted"), &topic.name, outcomes);
+        let succeeded = topic.partitions.iter().filter(|it| it.error_code == 0);
+        deleted.extend(succeeded.map(|it| (topic.name.as_str(), it.partition_index)));
     }
+    deletions.retain(|it| deleted.contains(&(it.topic.as_str(), it.partition)));
+    broker.groups.on_offsets_changed(ctx, &group, deletions);
     response
 }
 

@@ -7,12 +7,13 @@ use dohle_auth::scram::ScramMechanism;
 use dohle_broker::state::BrokerState;
 use dohle_metadata::config::policy::TopicPolicy;
 use dohle_network::RequestContext;
-use dohle_node_config::config::FileProblems;
+use dohle_node_config::config::{CertificateUse, FileProblems};
 use dohle_protocol::ApiKey;
 use dohle_protocol::acl::{CLUSTER_NAME, Operation, ResourceType};
-use dohle_protocol::node_report::NodeReport;
+use dohle_protocol::node_report::{CertificateValidity, NodeReport};
 use dohle_protocol::security_state::{HttpLogins, SecurityRequest, SecurityState, TokenSuperUser};
-use dohle_service::system;
+use dohle_service::{clock, system};
+use dohle_tls::Validity;
 
 use crate::limits::FILE_CHECK_WAIT_MAX;
 
@@ -84,15 +85,40 @@ fn add_broker(broker: &BrokerState, state: &mut SecurityState) {
     state.http_logins = config.http_logins().into_iter().map(logins).collect();
 }
 
-/// Adds what is wrong with the node's key stores, trust stores and revocation lists. A disk that hangs leaves it out.
+/// Adds what is wrong with the node's key stores, trust stores and revocation lists, and how long its certificates are valid. A disk
+/// that hangs leaves it out.
 pub(super) async fn add_file_problems(broker: &BrokerState, report: &mut NodeReport) {
     if broker.config.security_files.is_empty() {
         return;
     }
     let files = Arc::clone(&broker.config.security_files);
     let checked = tokio::time::timeout(FILE_CHECK_WAIT_MAX, system::spawn_blocking(move || files.check())).await;
-    if let Ok(Ok(FileProblems { unusable, crls })) = checked {
+    if let Ok(Ok(FileProblems {
+        unusable,
+        crls,
+        certificates,
+    })) = checked
+    {
         report.unusable_files = unusable.into_iter().collect();
         report.crl_problems = crls.into_iter().collect();
+        report.certificates = certificates.into_iter().map(certificate_validity).collect();
+    }
+}
+
+fn certificate_validity((usage, validity): (CertificateUse, Validity)) -> CertificateValidity {
+    let (usage, listener) = match usage {
+        CertificateUse::Listener(name) => (format!("on the listener {name}"), name),
+        CertificateUse::Http(prefix) => (format!("for {prefix}ssl"), String::new()),
+        CertificateUse::Outgoing => ("on its connections to other nodes".to_owned(), String::new()),
+    };
+    let now_ms = clock::now_ms();
+    CertificateValidity {
+        listener,
+        usage,
+        subject: validity.subject,
+        is_issuer: validity.is_issuer,
+        age_ms: now_ms.saturating_sub(validity.not_before_s.saturating_mul(1_000)),
+        left_ms: validity.not_after_s.saturating_mul(1_000).saturating_sub(now_ms),
+        ..CertificateValidity::default()
     }
 }

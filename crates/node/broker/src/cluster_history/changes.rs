@@ -1,14 +1,16 @@
 //! Describes a metadata delta as changes for the timeline. No I/O, no clock.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use dohle_metadata::config::resource::ConfigResource;
 use dohle_metadata::delta::{Delta, PartitionDelta};
 use dohle_metadata::image::ClusterImage;
 use dohle_metadata::image::topics::PartitionImage;
 use dohle_protocol::cluster_observations::AFFECTED;
 use dohle_protocol::id::BrokerId;
 
+use super::settings::Difference;
 use super::{Affected, Change};
 
 const NO_BROKER: BrokerId = BrokerId(-1);
@@ -61,11 +63,13 @@ enum Cause {
 /// The kind of a change to a partition or topic. The timeline lists simultaneous changes in the order of these variants.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum ChangeKind {
-    Deleted,
-    Created,
-    /// The names of the changed settings.
-    Configured(String),
-    Added,
+    /// The number of partitions.
+    Deleted(usize),
+    /// The numbers of partitions and of replicas.
+    Created(usize, usize),
+    Configured(Difference),
+    /// The numbers of partitions before and after.
+    Added(usize, usize),
     MoveStarted,
     LeftIsr(BrokerId, Cause),
     LostLeadership(BrokerId, Cause),
@@ -102,22 +106,25 @@ pub fn of_topics(
     delta
         .topics_deleted
         .iter()
-        .for_each(|topic| add(ChangeKind::Deleted, &topic.name, -1));
-    delta
-        .topics_created
-        .iter()
-        .for_each(|topic| add(ChangeKind::Created, &topic.name, -1));
+        .for_each(|topic| add(ChangeKind::Deleted(topic.partitions.len()), &topic.name, -1));
+    delta.topics_created.iter().for_each(|topic| {
+        add(
+            ChangeKind::Created(topic.partitions.len(), topic.replication_factor()),
+            &topic.name,
+            -1,
+        )
+    });
     for name in delta.topic_configs.iter().filter(|name| before.topic(name).is_some()) {
         let (old, new) = (before.topic_config(name), now.topic_config(name));
-        let keys = old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key));
-        let keys = Vec::from_iter(BTreeSet::from_iter(keys.map(String::as_str)));
-        if !keys.is_empty() {
-            add(ChangeKind::Configured(keys.join(", ")), name, -1);
+        if let Some(difference) = Difference::of_configs(ConfigResource::TOPIC, old, new) {
+            add(ChangeKind::Configured(difference), name, -1);
         }
     }
     for partitions in delta.partitions.chunk_by(|one, other| one.topic_id == other.topic_id) {
-        if before.topic_by_id(partitions[0].topic_id).is_none() {
-            continue;
+        let id = partitions[0].topic_id;
+        let Some(old) = before.topic_by_id(id) else { continue };
+        if let Some(new) = now.topic_by_id(id).filter(|new| new.partitions.len() > old.partitions.len()) {
+            add(ChangeKind::Added(old.partitions.len(), new.partitions.len()), &new.name, -1);
         }
         let min_isr = min_isr(&partitions[0].topic);
         for partition in partitions {
@@ -146,7 +153,7 @@ fn state_of(before: &ClusterImage, now: &ClusterImage, id: BrokerId) -> Cause {
 
 fn of_partition(partition: &PartitionDelta, min_isr: usize, state_of: &dyn Fn(BrokerId) -> Cause) -> Vec<ChangeKind> {
     let (Some(old), new) = (&partition.before, &partition.now) else {
-        return vec![ChangeKind::Added];
+        return Vec::new();
     };
     let cause = |id: BrokerId| {
         if new.replicas.contains(&id) {
@@ -195,17 +202,46 @@ fn of_partition(partition: &PartitionDelta, min_isr: usize, state_of: &dyn Fn(Br
 
 impl ChangeKind {
     fn describe(self, topics: Vec<Affected>) -> Change {
+        let (kind, broker, message) = self.text();
+        // A node of an older release reports these without their values.
+        let has_reason = self < ChangeKind::MoveStarted;
+        let values = match self {
+            ChangeKind::Configured(difference) => difference.values,
+            _ => String::new(),
+        };
+        Change {
+            topics,
+            values,
+            has_reason,
+            ..Change::of_node(kind, broker, message)
+        }
+    }
+
+    /// The kind of the event, the broker that it is about, and its message.
+    fn text(&self) -> (&'static str, BrokerId, String) {
+        let counted = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
         let because = |cause, otherwise: &'static str| match cause {
             Cause::Reassigned => ", because of a reassignment",
             Cause::Stopping => ", because it shuts down",
             Cause::Fenced => ", because it is fenced",
             Cause::Other => otherwise,
         };
-        let (kind, broker, message) = match self {
-            ChangeKind::Deleted => ("topic_deleted", NO_BROKER, format!("Deleted {AFFECTED}")),
-            ChangeKind::Created => ("topic_created", NO_BROKER, format!("Created {AFFECTED}")),
-            ChangeKind::Configured(keys) => ("topic_configured", NO_BROKER, format!("Changed {keys} of {AFFECTED}")),
-            ChangeKind::Added => ("partitions_added", NO_BROKER, format!("Added {AFFECTED}")),
+        match *self {
+            ChangeKind::Deleted(count) => (
+                "topic_deleted",
+                NO_BROKER,
+                format!("Deleted {AFFECTED} with {}", counted(count, "partition")),
+            ),
+            ChangeKind::Created(count, replicas) => {
+                let size = format!("{} and {}", counted(count, "partition"), counted(replicas, "replica"));
+                ("topic_created", NO_BROKER, format!("Created {AFFECTED} with {size}"))
+            }
+            ChangeKind::Configured(ref it) => ("topic_configured", NO_BROKER, format!("Changed {} of {AFFECTED}", it.keys)),
+            ChangeKind::Added(old, new) => (
+                "partitions_added",
+                NO_BROKER,
+                format!("Added partitions to {AFFECTED}: from {old} to {new}"),
+            ),
             ChangeKind::MoveStarted => ("reassignment_started", NO_BROKER, format!("The reassignment of {AFFECTED} started")),
             ChangeKind::MoveEnded => ("reassignment_ended", NO_BROKER, format!("The reassignment of {AFFECTED} ended")),
             ChangeKind::LeftIsr(id, cause) => {
@@ -247,10 +283,6 @@ impl ChangeKind {
                 NO_BROKER,
                 format!("Acknowledged records may be missing in {AFFECTED}: no remaining replica is known to have them all"),
             ),
-        };
-        Change {
-            topics,
-            ..Change::of_node(kind, broker, message)
         }
     }
 }

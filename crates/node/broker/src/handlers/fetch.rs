@@ -309,6 +309,7 @@ fn respond(broker: &Arc<BrokerState>, ctx: &RequestContext, pass: FetchPass) -> 
 
 fn count_reads(broker: &BrokerState, ctx: &RequestContext, pass: &FetchPass) {
     let mut counter = broker.client_observer.counter(ctx);
+    counter.set_isolation(pass.is_read_committed());
     for (replica, bytes, offsets) in pass.reads() {
         // Offsets overstate the record count after compaction, so cap it at one record per byte.
         let records = u64::try_from(offsets).unwrap_or_default().min(bytes as u64);

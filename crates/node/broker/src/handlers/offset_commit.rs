@@ -5,7 +5,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use dohle_coordinator::{GroupRequest, GroupResponse};
-use dohle_coordinator_runtime::{GroupResult, caller};
+use dohle_coordinator_runtime::{GroupResult, caller, offset_change};
 use dohle_metadata::image::ClusterImage;
 use dohle_network::RequestContext;
 use dohle_network::audit::groups::on_offset_reset;
@@ -32,12 +32,11 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     } else {
         let group = request.group_id.clone();
         let is_member = request.generation_id_or_member_epoch >= 0;
+        let old_offsets = if is_member { Vec::new() } else { old_offsets(broker, &request) };
         let request = GroupRequest::CommitOffsets(request);
         let result = broker.groups.ask(&caller::anonymous(ctx), &group, request).await;
         if !is_member && let Ok(GroupResponse::CommitOffsets(response)) = &result {
-            for (topic, outcome) in requested.iter().zip(&response.topics) {
-                audit_reset(broker, ctx, &group, topic, outcome);
-            }
+            record_resets(broker, ctx, &group, &requested, old_offsets, response);
         }
         Some(result)
     };
@@ -47,30 +46,60 @@ pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, requ
     }
 }
 
-/// Writes an audit line for the stored offsets of a non-member's commit that may be an offset reset. `outcome` is in request order.
-fn audit_reset(
+/// The group's present offsets in the partitions of the request, in its order.
+fn old_offsets(broker: &BrokerState, request: &OffsetCommitRequest) -> Vec<i64> {
+    let topics = request.topics.iter();
+    let partitions = topics.flat_map(|topic| topic.partitions.iter().map(move |it| (topic.name.as_str(), it.partition_index)));
+    broker.groups.committed_offsets(&request.group_id, partitions)
+}
+
+/// Records the stored offsets of a non-member's commit that may be an offset reset. `old_offsets` and `response` are in request order.
+fn record_resets(
     broker: &BrokerState,
     ctx: &RequestContext,
     group: &str,
-    topic: &OffsetCommitRequestTopic,
+    requested: &[OffsetCommitRequestTopic],
+    old_offsets: Vec<i64>,
+    response: &OffsetCommitResponse,
+) {
+    let mut old_offsets = old_offsets.into_iter();
+    let mut resets = Vec::new();
+    let mut has_regular_part = false;
+    for (topic, outcome) in requested.iter().zip(&response.topics) {
+        let mut of_topic = Vec::new();
+        for (partition, result) in topic.partitions.iter().zip(&outcome.partitions) {
+            let (index, offset) = (partition.partition_index, partition.committed_offset);
+            let old_offset = old_offsets.next().unwrap_or(-1);
+            if result.error_code != 0 {
+                continue;
+            }
+            if ctx.connection.direct_commits.may_be_reset(group, &topic.name, index, offset) || offset < old_offset {
+                of_topic.push((index, offset));
+                resets.push(offset_change(&topic.name, index, old_offset, offset));
+            } else {
+                has_regular_part |= offset > old_offset;
+            }
+        }
+        audit_reset(broker, ctx, (group, &topic.name), &of_topic, outcome);
+    }
+    broker.groups.on_direct_commit(ctx, group, resets, has_regular_part);
+}
+
+/// Writes an audit line for the reset partitions of one topic, which come with their new offsets.
+fn audit_reset(
+    broker: &BrokerState,
+    ctx: &RequestContext,
+    (group, name): (&str, &str),
+    reset: &[(i32, i64)],
     outcome: &OffsetCommitResponseTopic,
 ) {
-    let name = &topic.name;
-    let commits = &ctx.connection.direct_commits;
-    let stored = topic
-        .partitions
-        .iter()
-        .zip(&outcome.partitions)
-        .filter(|(_, it)| it.error_code == 0);
-    let stored = stored.map(|(it, _)| (it.partition_index, it.committed_offset));
-    let reset = Vec::from_iter(stored.filter(|(partition, offset)| commits.may_be_reset(group, name, *partition, *offset)));
     if let Some(failed) = outcome.partitions.iter().find(|it| it.error_code != 0) {
         on_offset_reset(&broker.audit, ctx, (group, name), &[], failed.error_code);
     }
     if reset.is_empty() {
         return;
     }
-    on_offset_reset(&broker.audit, ctx, (group, name), &reset, 0);
+    on_offset_reset(&broker.audit, ctx, (group, name), reset, 0);
     let (partitions, offsets): (Vec<i32>, Vec<i64>) = reset.iter().copied().take(AUDITED_PARTITIONS_MAX).unzip();
     let more = match reset.len() - partitions.len() {
         0 => String::new(),

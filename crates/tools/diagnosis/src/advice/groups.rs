@@ -15,7 +15,7 @@ const SHOWN_BEFORE: i64 = 5;
 const SHOWN_AFTER: i64 = 500;
 
 /// The coordinator's report from which the case was made.
-fn problem(case: Case<'_>) -> Option<&GroupProblem> {
+pub(super) fn problem(case: Case<'_>) -> Option<&GroupProblem> {
     let mut problems = case.snapshot.observations.values().flat_map(|observed| &observed.group_problems);
     problems.find(|it| it.kind == case.finding.kind.name && it.group == case.finding.named[0].what && it.topic.as_deref() == case.topic())
 }
@@ -68,8 +68,28 @@ pub(super) fn start_consumers(case: Case<'_>) -> Option<Outcome> {
     Some(Outcome::Advised(Step::command(text, command(group, "--describe"))))
 }
 
+pub(super) fn recover_missed(case: Case<'_>) -> Option<Outcome> {
+    Some(Outcome::Advised(Step::text(match case.has_only_skipped() {
+        true => {
+            "set auto.offset.reset=earliest in the consumers. To get the skipped records, read them from the log before retention \
+             deletes them; a reset of the group would also repeat all later ones"
+        }
+        false => "send the records again, if their source still has them",
+    })))
+}
+
+pub(super) fn speed_up_consumers(case: Case<'_>) -> Option<Outcome> {
+    Some(match case.group().and_then(|group| case.snapshot.quota_of(&group.id)) {
+        Some(quota) => Outcome::Withheld(format!("faster or more consumers, because the quota {quota} throttles the group")),
+        None => Outcome::Advised(Step::text("make the consumers faster")),
+    })
+}
+
 pub(super) fn add_consumers(case: Case<'_>) -> Option<Outcome> {
     let (group, topic) = (case.group()?, case.topic()?);
+    if case.snapshot.quota_of(&group.id).is_some() {
+        return None;
+    }
     let partitions = case.snapshot.metadata.topics.get(topic)?.partitions.len();
     Some(match group.members? {
         _ if group.group_type == GroupType::Share => Outcome::Advised(Step::text("or add consumers")),

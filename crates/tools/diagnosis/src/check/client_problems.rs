@@ -7,9 +7,12 @@ use dohle_protocol::client_observations::{ClientProblem, problem};
 use dohle_protocol::observations::Observations;
 use dohle_text::duration::span_text;
 
+use super::settings::has_invalid_certificate;
 use crate::Subject;
 use crate::findings::Findings;
 use crate::findings::clients::{KINDS, for_error};
+use crate::findings::settings::REJECTS_CERTIFICATE;
+use crate::group_state::throttles_member;
 use crate::snapshot::ClusterSnapshot;
 
 /// One problem of one client, summed over all brokers that have observed it.
@@ -78,7 +81,15 @@ pub(super) fn check(snapshot: &ClusterSnapshot, findings: &mut Findings) {
         for merged in merged(snapshot, |_, it| it.kind == kind.name && !is_outdated(it)) {
             let (it, about) = (merged.problem, subjects(snapshot, &merged, findings.subject()));
             if it.broker < 0 {
-                let kind = for_error(kind, &it.cause);
+                let is_invalid = |id: &i32| {
+                    it.listener
+                        .as_deref()
+                        .is_some_and(|name| has_invalid_certificate(snapshot, *id, name))
+                };
+                let kind = match it.cause == "tls_handshake" && merged.observers.iter().all(is_invalid) {
+                    true => &REJECTS_CERTIFICATE,
+                    false => for_error(kind, &it.cause),
+                };
                 findings.add_about(kind, &about, || (format!("client {}", it.client), reason(&merged)));
             } else if !brokers.contains(&it.broker) {
                 brokers.push(it.broker);
@@ -115,6 +126,10 @@ fn subjects(snapshot: &ClusterSnapshot, merged: &Merged<'_>, explained: Option<&
     });
     subjects.extend(it.topic.clone().map(Subject::Topic));
     subjects.extend(it.group.clone().map(Subject::Group));
+    if it.kind == problem::THROTTLED {
+        let throttled = snapshot.members.iter().filter(|(_, members)| throttles_member(it, members));
+        subjects.extend(throttled.map(|(id, _)| Subject::Group(id.clone())));
+    }
     if let Some(Subject::Topic(name)) = explained.filter(|_| it.topic.is_none()) {
         let mut traffic = snapshot.observations.values().flat_map(|observed| &observed.client_traffic);
         let uses_topic = traffic.any(|it| (&it.topic, &it.client.client_id, &it.client.host) == (name, &client.client_id, &client.host));

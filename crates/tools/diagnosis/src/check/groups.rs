@@ -1,32 +1,34 @@
 //! Checks the lag of groups.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-
-use dohle_client::TopicPartition;
-use dohle_client::admin::any_groups::Position;
 
 use crate::Subject;
 use crate::findings::{Findings, GROUP_BEYOND_END, GROUP_STOPPED};
+use crate::group_state::total_lag;
 use crate::limits::STATUS_GROUPS_MAX;
 use crate::report::{GroupLag, Groups};
-use crate::snapshot::Group;
+use crate::snapshot::{ClusterSnapshot, Group};
 
-pub(super) fn check(
-    groups: &[Group],
-    ends: &BTreeMap<TopicPartition, i64>,
-    is_self_assigned: impl Fn(&Group) -> bool,
-    findings: &mut Findings,
-) -> Groups {
+pub(super) fn check(snapshot: &ClusterSnapshot, findings: &mut Findings) -> Groups {
+    let (groups, ends) = (&snapshot.groups, &snapshot.ends);
     let mut lagging: Vec<(i64, &Group)> = groups
         .iter()
-        .map(|group| (lag(group, ends), group))
+        .map(|group| (total_lag(&snapshot.lags(group)).unwrap_or(0), group))
         .filter(|(lag, _)| *lag > 0)
         .collect();
     lagging.sort_unstable_by_key(|(lag, group)| (Reverse(*lag), &group.id));
-    for (lag, group) in lagging.iter().filter(|(_, group)| !has_members(group) && !is_self_assigned(group)) {
+    for (lag, group) in lagging
+        .iter()
+        .filter(|(_, group)| !has_members(group) && !snapshot.is_self_assigned(group))
+    {
         findings.add_about(&GROUP_STOPPED, &[Subject::Group(group.id.clone())], || {
-            (group.id.clone(), format!("{lag} records behind"))
+            let mut uncommitted = snapshot.lags(group);
+            uncommitted.retain(|it| it.committed.is_none());
+            let remark = match total_lag(&uncommitted) {
+                Some(records @ 1..) => format!(", {records} of them in partitions without an offset"),
+                _ => String::new(),
+            };
+            (group.id.clone(), format!("{lag} records behind{remark}"))
         });
     }
     for group in groups {
@@ -57,22 +59,19 @@ fn has_members(group: &Group) -> bool {
     group.members.map_or(group.state != "Empty", |members| members > 0)
 }
 
-/// The group's lag in records. A partition whose end offset is unknown adds nothing.
-fn lag(group: &Group, ends: &BTreeMap<TopicPartition, i64>) -> i64 {
-    let lag = |(tp, position): (&TopicPartition, &Position)| ends.get(tp).map_or(0, |end| position.lag(*end));
-    group.positions.iter().map(lag).fold(0, i64::saturating_add)
-}
-
 #[cfg(test)]
 mod tests {
-    use dohle_client::admin::any_groups::GroupType;
+    use dohle_client::TopicPartition;
+    use dohle_client::admin::any_groups::{GroupType, Position};
 
     use super::*;
+    use crate::check::sample::snapshot;
 
     #[test]
     fn the_worst_come_first_and_those_without_members_are_reported() {
         let tp = |partition| TopicPartition::new("t", partition);
-        let ends = BTreeMap::from([(tp(0), 100), (tp(1), 50)]);
+        let mut snapshot = snapshot(&[], vec![]);
+        snapshot.ends = [(tp(0), 100), (tp(1), 50)].into();
         let position = |offset| Position {
             offset,
             reported_lag: None,
@@ -85,14 +84,14 @@ mod tests {
             group_type: GroupType::Classic,
             positions: (0..).map(tp).zip(committed.iter().copied().map(position)).collect(),
         };
-        let groups = [
+        snapshot.groups = vec![
             group("slow", Some(1), &[90, 50]),
             group("stopped", Some(0), &[10, 0]),
             group("done", Some(0), &[100, 60, 7]),
             group("dark", None, &[100]),
         ];
         let mut findings = Findings::default();
-        let checked = check(&groups, &ends, |_| false, &mut findings);
+        let checked = check(&snapshot, &mut findings);
         let worst: Vec<_> = checked.worst.iter().map(|group| (group.id.as_str(), group.lag)).collect();
         assert_eq!(worst, [("stopped", 140), ("slow", 10)]);
         assert_eq!((checked.total, checked.lagging, checked.without_members), (4, 2, 2));

@@ -6,6 +6,7 @@ use dohle_client::TopicPartition;
 use dohle_client::admin::availability::WriteFailure;
 use dohle_client::cluster_metadata::Partition;
 use dohle_text::duration::span_text;
+use indicatif::HumanBytes;
 
 use super::writes::{Unwritable, WriteCheck};
 use crate::Subject;
@@ -39,10 +40,9 @@ pub(super) fn check(snapshot: &ClusterSnapshot, nodes: &[Node], findings: &mut F
             let adding = snapshot.adding.get(&tp).map(Vec::as_slice);
             if adding.is_some() {
                 findings.add_about(&MOVING, &subjects(&tp, adding.unwrap_or_default()), || {
-                    (
-                        tp.to_string(),
-                        format!("new replicas on {}", named(&nodes, adding.unwrap_or_default(), "")),
-                    )
+                    let adding = adding.unwrap_or_default();
+                    let progress = copy_progress(snapshot, &tp, partition.leader, adding).unwrap_or_default();
+                    (tp.to_string(), format!("new replicas on {}{progress}", named(&nodes, adding, "")))
                 });
             }
             if partition.leader < 0 {
@@ -77,6 +77,19 @@ pub(super) fn check(snapshot: &ClusterSnapshot, nodes: &[Node], findings: &mut F
     }
     find_losses(snapshot, findings);
     writability
+}
+
+/// How much of the leader's log the slowest of the new replicas has, as a clause.
+fn copy_progress(snapshot: &ClusterSnapshot, tp: &TopicPartition, leader: i32, adding: &[i32]) -> Option<String> {
+    let size = |id: i32| {
+        let mut replicas = snapshot.log_dirs.get(&id)?.iter().flat_map(|dir| &dir.replicas);
+        replicas
+            .find(|it| it.partition == *tp && !it.is_future)
+            .map(|it| it.size_bytes.unsigned_abs())
+    };
+    let all = size(leader)?;
+    let copied = adding.iter().filter_map(|id| size(*id)).min()?.min(all);
+    Some(format!(", {} of {} copied", HumanBytes(copied), HumanBytes(all)))
 }
 
 fn find_losses(snapshot: &ClusterSnapshot, findings: &mut Findings) {

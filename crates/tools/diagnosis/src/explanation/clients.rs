@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use dohle_protocol::client_observations::{ClientProblem, ClientTraffic, NO_TIMESTAMP, ObservedClient, TopicLoad};
+use dohle_protocol::group_observations::isolation;
 use dohle_protocol::observations::{Event, Observations};
 use dohle_text::duration::span_text;
 use indicatif::HumanBytes;
@@ -153,6 +154,7 @@ fn traffic_sums(snapshot: &ClusterSnapshot, is_shown: &dyn Fn(i32) -> bool) -> V
             if it.idle_ms < sum.idle_ms {
                 sum.timestamp_age_ms = it.timestamp_age_ms;
             }
+            sum.isolation |= it.isolation;
             sum.idle_ms = sum.idle_ms.min(it.idle_ms);
         };
         sums.entry((key, &it.topic, it.is_read))
@@ -195,6 +197,7 @@ fn traffic(sums: &[ClientTraffic], rows_max: usize) -> Table {
             Cell::number(it.records_per_second),
             rate(it.peak_bytes_per_second),
             seconds(it.idle_ms),
+            text_if_any(isolation::name(it.isolation).unwrap_or_default()),
         ];
         identity(&it.client).into_iter().chain(rest).collect()
     };
@@ -213,6 +216,7 @@ fn traffic(sums: &[ClientTraffic], rows_max: usize) -> Table {
             ("records_per_second", "RECORDS/S"),
             ("peak_bytes_per_second", "PEAK"),
             ("idle_ms", "IDLE"),
+            ("isolation_level", "ISOLATION"),
         ],
         rows: sums.iter().take(rows_max).map(row).collect(),
     }

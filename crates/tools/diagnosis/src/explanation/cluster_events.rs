@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dohle_protocol::cluster_observations::{AFFECTED, ClusterEvent};
+use dohle_protocol::cluster_observations::{AFFECTED, ChangeAuthor, ClusterEvent};
 use dohle_protocol::observations::Event;
 
 use super::Entry;
 use crate::Subject;
-use crate::limits::EXPLAIN_MERGE_MS;
+use crate::limits::{EXPLAIN_MERGE_MS, STATUS_NAMED_MAX};
 use crate::snapshot::ClusterSnapshot;
 
 type Reported = (i32, ClusterEvent);
@@ -19,10 +19,12 @@ pub(super) fn entries(snapshot: &ClusterSnapshot, subject: Option<&Subject>) -> 
     };
     let is_shown = |event: &&ClusterEvent| match subject {
         None => true,
-        Some(Subject::Broker(id)) => event.broker == *id,
+        Some(Subject::Broker(id)) => event.broker == *id || is_for_all_brokers(event),
+        Some(Subject::Topic(_)) if is_for_all_brokers(event) => !hosts.is_empty(),
         Some(Subject::Topic(_)) if event.topic.is_none() => event.kind != "controller_elected" && hosts.contains(&event.broker),
         Some(Subject::Topic(name)) => event.topic.as_ref() == Some(name),
-        Some(Subject::Group(_) | Subject::Client(_)) => false,
+        Some(Subject::Group(id)) => event.group.as_ref() == Some(id),
+        Some(Subject::Client(_)) => false,
     };
     let mut reported = Vec::new();
     for (&observer, observed) in &snapshot.observations {
@@ -34,13 +36,53 @@ pub(super) fn entries(snapshot: &ClusterSnapshot, subject: Option<&Subject>) -> 
                 .map(|event| (observer, event.clone())),
         );
     }
-    let mut events = combine(deduplicate(reported));
+    let mut events = deduplicate(reported);
+    let mut authors: BTreeMap<&str, Vec<&ChangeAuthor>> = BTreeMap::new();
+    for author in snapshot.observations.values().flat_map(|observed| &observed.authors) {
+        authors.entry(&author.kind).or_default().push(author);
+    }
+    for (_, event) in &mut events {
+        let clause = authors.get(event.kind.as_str()).and_then(|authors| by_whom(event, authors));
+        event.message += &clause.unwrap_or_default();
+    }
+    let mut events = combine(events);
     if let Some(Subject::Topic(_)) = subject {
         // What its brokers did before the topic existed does not concern it.
         let first = events.iter().position(|(_, event)| event.topic.is_some());
         events.drain(..first.filter(|at| events[*at].1.kind == "topic_created").unwrap_or(0));
     }
     events.into_iter().map(entry).collect()
+}
+
+fn is_for_all_brokers(event: &ClusterEvent) -> bool {
+    event.kind == "broker_configured" && event.broker < 0
+}
+
+/// The clause that names the clients whose requests can have made the change. `authors` are those of its kind.
+fn by_whom(event: &ClusterEvent, authors: &[&ChangeAuthor]) -> Option<String> {
+    let broker = (event.broker >= 0).then(|| event.broker.to_string());
+    let resource = event
+        .topic
+        .as_deref()
+        .or(event.group.as_deref())
+        .or(broker.as_deref())
+        .unwrap_or_default();
+    let overlaps = |it: &ChangeAuthor| it.after_offset.max(event.after_offset) < it.last_offset.min(event.last_offset);
+    let candidates = Vec::from_iter(authors.iter().copied().filter(|it| overlaps(it)));
+    if !candidates.iter().any(|it| it.resource == resource) {
+        return None;
+    }
+    // An event names only the first of its topics.
+    let matching = candidates.into_iter().filter(|it| event.count > 1 || it.resource == resource);
+    let clauses = BTreeSet::from_iter(matching.map(|it| match it.is_automatic {
+        true => format!("automatically for client {}", it.client),
+        false => format!("by client {}", it.client),
+    }));
+    let more = if clauses.len() > STATUS_NAMED_MAX { " or others" } else { "" };
+    Some(format!(
+        ", {}{more}",
+        Vec::from_iter(clauses.into_iter().take(STATUS_NAMED_MAX)).join(" or ")
+    ))
 }
 
 /// Keeps one report of each change, in the order of the metadata log. A broker that has fallen behind reports late, and a wide range.
@@ -102,7 +144,8 @@ fn entry((observer, event): Reported) -> Entry {
     };
     let event = Event {
         time_ms: event.time_ms,
-        message: event.message.replacen(AFFECTED, &affected, 1),
+        message: event.message.replacen(AFFECTED, &affected, usize::from(event.topic.is_some())),
+        group: event.group,
         kind: event.kind,
         topic: event.topic,
         broker: event.broker,
@@ -167,6 +210,32 @@ mod tests {
             timeline(vec![vec![left(10, (4, 5), 0, 1)], vec![fenced]]),
             ["10 Fenced", "10 Left t-0"]
         );
+    }
+
+    #[test]
+    fn a_change_gets_the_author_whose_request_named_its_topic_at_that_time() {
+        let author = |client_id: &str, topic: &str, (after_offset, last_offset): (i64, i64)| {
+            let mut author = ChangeAuthor {
+                resource: topic.to_owned(),
+                after_offset,
+                last_offset,
+                ..ChangeAuthor::default()
+            };
+            author.client.client_id = client_id.to_owned();
+            author.client.host = "h".to_owned();
+            author
+        };
+        let event = left(10, (4, 6), -1, 1);
+        let others = [
+            author("earlier", "t", (2, 4)),
+            author("neighbour", "u", (4, 6)),
+            author("no-op", "t", (5, 5)),
+        ];
+        let mut authors = Vec::from_iter(&others);
+        assert_eq!(by_whom(&event, &authors), None);
+        let own = author("script", "t", (3, 5));
+        authors.push(&own);
+        assert_eq!(by_whom(&event, &authors).as_deref(), Some(", by client script at h"));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use dohle_text::date_format::format_ms;
 use serde_json::{Value, json};
 
 use super::{Cell, Table};
+use crate::group_state::total_lag;
 use crate::limits::{EXPLAIN_NAMED_MAX, LAG_HISTORY_ROWS_MAX};
 use crate::snapshot::{ClusterSnapshot, Group};
 
@@ -16,10 +17,11 @@ pub(super) fn tables(snapshot: &ClusterSnapshot, id: &str) -> Vec<Table> {
     let group = snapshot.groups.iter().find(|group| group.id == id);
     let partitions = report.map(|report| partitions(&report.partitions));
     let tables = [
-        group.map(|group| summary(group, report)),
+        summary(snapshot, id, group, report),
         Some(members(snapshot, group)),
         partitions,
         group.map(|group| uncommitted(snapshot, group)),
+        group.map(|group| left_topics(snapshot, group)),
         history(&lag_samples(snapshot)),
     ];
     tables.into_iter().flatten().collect()
@@ -46,24 +48,35 @@ fn known(value: i64, cell: fn(i64) -> Cell) -> Cell {
     if value >= 0 { cell(value) } else { Cell::unknown() }
 }
 
-fn summary(group: &Group, report: Option<&GroupLagReport>) -> Table {
+/// The coordinator's report stands in for what the other requests have not returned in time.
+fn summary(snapshot: &ClusterSnapshot, id: &str, group: Option<&Group>, report: Option<&GroupLagReport>) -> Option<Table> {
+    let (group_type, state) = match (group, report) {
+        (Some(group), _) => (group.group_type.name(), &group.state),
+        (None, Some(report)) if !report.state.is_empty() => (report.group_type.as_str(), &report.state),
+        (None, _) => return None,
+    };
+    let members = group.and_then(|group| group.members).map(|members| members as i64);
     let latest = report.and_then(|report| report.samples.last());
+    let lags = group.filter(|group| !group.positions.is_empty()).map(|group| snapshot.lags(group));
+    let lag = lags.and_then(|lags| total_lag(&lags)).or(latest.map(|sample| sample.records));
     let trend = report.filter(|_| latest.is_some()).map(|report| match report.trend {
         1.. => "grows",
         0 => "steady",
         _ => "shrinks",
     });
     let row = vec![
-        Cell::text(group.group_type.name()),
-        Cell::text(&group.state),
-        known(group.members.map_or(-1, |members| members as i64), Cell::number),
+        Cell::text(group_type),
+        Cell::text(state),
+        known(members.or(report.map(|report| report.members.into())).unwrap_or(-1), Cell::number),
         known(report.map_or(-1, |report| report.idle_members.into()), Cell::number),
-        known(latest.map_or(-1, |sample| sample.records), Cell::number),
+        known(lag.unwrap_or(-1), Cell::number),
         known(latest.map_or(-1, |sample| sample.lag_ms), Cell::span),
         trend.map_or_else(Cell::unknown, Cell::text),
         known(report.map_or(-1, |report| report.missed_records), Cell::number),
+        snapshot.observed_groups.isolation().map_or_else(Cell::unknown, Cell::text),
+        snapshot.quota_of(id).map_or_else(Cell::unknown, Cell::text),
     ];
-    Table {
+    Some(Table {
         name: "group",
         title: "The group".to_owned(),
         columns: &[
@@ -75,9 +88,11 @@ fn summary(group: &Group, report: Option<&GroupLagReport>) -> Table {
             ("lag_ms", "BEHIND"),
             ("trend", "TREND"),
             ("missed_records", "MISSED"),
+            ("isolation_level", "ISOLATION"),
+            ("quota", "LIMITED BY"),
         ],
         rows: vec![row],
-    }
+    })
 }
 
 fn members(snapshot: &ClusterSnapshot, group: Option<&Group>) -> Table {
@@ -152,9 +167,12 @@ fn partitions(partitions: &[PartitionLag]) -> Table {
     }
 }
 
-/// The table of the topics in which the group has offsets for only some partitions. Its lag may leave out the others.
+/// The table of the topics in which the group has offsets for only some partitions.
 fn uncommitted(snapshot: &ClusterSnapshot, group: &Group) -> Table {
-    let names = BTreeSet::from_iter(group.positions.keys().map(|tp| &*tp.topic));
+    let mut names = BTreeSet::from_iter(group.positions.keys().map(|tp| &*tp.topic));
+    names.retain(|name| !snapshot.observed_groups.has_left(&group.id, name));
+    let mut lags = snapshot.lags(group);
+    lags.retain(|it| it.committed.is_none());
     let row = |name: &str| {
         let topic = snapshot.metadata.topics.get(name)?;
         let has_offset = |index: i32| {
@@ -163,10 +181,15 @@ fn uncommitted(snapshot: &ClusterSnapshot, group: &Group) -> Table {
         };
         let without = topic.partitions.iter().filter(|partition| !has_offset(partition.index)).count();
         (without > 0).then(|| {
+            let of_topic = lags.iter().filter(|it| *it.partition.topic == *name);
             vec![
                 Cell::text(name),
                 Cell::number(topic.partitions.len() as i64),
                 Cell::number(without as i64),
+                known(
+                    of_topic.filter_map(|it| it.records).reduce(i64::saturating_add).unwrap_or(-1),
+                    Cell::number,
+                ),
             ]
         })
     };
@@ -177,8 +200,28 @@ fn uncommitted(snapshot: &ClusterSnapshot, group: &Group) -> Table {
             ("topic", "TOPIC"),
             ("partitions", "PARTITIONS"),
             ("without_offset", "WITHOUT OFFSET"),
+            ("lag", "THEIR LAG"),
         ],
         rows: names.into_iter().filter_map(row).take(EXPLAIN_NAMED_MAX).collect(),
+    }
+}
+
+fn left_topics(snapshot: &ClusterSnapshot, group: &Group) -> Table {
+    let names = BTreeSet::from_iter(group.positions.keys().map(|tp| &*tp.topic));
+    let left = names.into_iter().filter(|name| snapshot.observed_groups.has_left(&group.id, name));
+    let row = |name: &str| {
+        let positions = group.positions.iter().filter(|(tp, _)| *tp.topic == *name);
+        let lags = positions.filter_map(|(tp, position)| Some(position.lag(*snapshot.ends.get(tp)?)));
+        vec![
+            Cell::text(name),
+            known(lags.reduce(i64::saturating_add).unwrap_or(-1), Cell::number),
+        ]
+    };
+    Table {
+        name: "left_topics",
+        title: "Topics with offsets to which no member subscribes; LAG leaves them out".to_owned(),
+        columns: &[("topic", "TOPIC"), ("unread", "UNREAD")],
+        rows: left.take(EXPLAIN_NAMED_MAX).map(row).collect(),
     }
 }
 
@@ -206,6 +249,27 @@ fn history(samples: &[LagSample]) -> Option<Table> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::sample::snapshot;
+
+    #[test]
+    fn a_group_whose_listing_has_timed_out_is_summarized_from_the_report_of_its_coordinator() {
+        let mut snapshot = snapshot(&[1], vec![]);
+        assert!(tables(&snapshot, "g").iter().all(|table| table.name != "group"));
+        snapshot.observations.entry(1).or_default().group_lags.push(GroupLagReport {
+            is_coordinator: true,
+            group_type: "classic".to_owned(),
+            state: "Stable".to_owned(),
+            members: 2,
+            samples: vec![LagSample {
+                records: 7,
+                ..LagSample::default()
+            }],
+            ..GroupLagReport::default()
+        });
+        let summary = tables(&snapshot, "g").remove(0);
+        let texts = Vec::from_iter(summary.rows[0].iter().take(5).map(|cell| cell.text.as_str()));
+        assert_eq!((summary.name, texts), ("group", vec!["classic", "Stable", "2", "0", "7"]));
+    }
 
     #[test]
     fn a_short_peak_in_a_long_history_has_its_row() {

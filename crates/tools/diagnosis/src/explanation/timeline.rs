@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dohle_protocol::group_observations::OffsetChange;
 use dohle_protocol::observations::{Event, HISTORY_MS};
 use dohle_text::duration::span_text;
 use serde_json::{Value, json};
@@ -39,6 +40,8 @@ impl Entry {
 
     pub(super) fn to_json(&self) -> Value {
         let event = &self.event;
+        let known = |offset: i64| (offset >= 0).then_some(offset);
+        let offset = |it: &OffsetChange| json!({"topic": it.topic, "partition": it.partition, "old": known(it.old_offset), "new": known(it.new_offset)});
         json!({
             "time_ms": event.time_ms,
             "last_ms": event.last_ms.max(event.time_ms),
@@ -51,6 +54,8 @@ impl Entry {
             "topic": event.topic,
             "client_id": event.client_id,
             "host": event.host,
+            "user": event.user,
+            "offsets": Value::from_iter(event.offsets.iter().map(offset)),
         })
     }
 }

@@ -72,18 +72,14 @@ pub(crate) static KINDS: [Kind; 11] = [
     )
     .with_remedies(&[Remedy::ShowRecord])
     .causing(FALLING_BEHIND),
-    client(problem::LAG_GROWS, "Groups whose lag grows", "make the consumers faster; {explain}")
-        .with_remedies(&[Remedy::AddConsumers])
+    client(problem::LAG_GROWS, "Groups whose lag grows", "{explain}")
+        .with_remedies(&[Remedy::SpeedUpConsumers, Remedy::AddConsumers])
         .causing(FALLING_BEHIND),
     client(problem::NEAR_RETENTION, "Groups that retention is about to overtake", "{explain}")
         .with_remedies(&[Remedy::RaiseRetention, Remedy::DeleteGroup]),
-    client(
-        problem::MISSED_RECORDS,
-        "Groups that have missed records",
-        "send the records again, if their source still has them; {explain}",
-    )
-    .with_causes(&causes::OF_MISSED_RECORDS)
-    .with_remedies(&[Remedy::RaiseRetention, Remedy::DeleteGroup]),
+    client(problem::MISSED_RECORDS, "Groups that have missed records", "{explain}")
+        .with_causes(&causes::OF_MISSED_RECORDS)
+        .with_remedies(&[Remedy::RecoverMissed, Remedy::RaiseRetention, Remedy::DeleteGroup]),
     Kind::new(
         Severity::Notice,
         problem::NEVER_COMMITS,

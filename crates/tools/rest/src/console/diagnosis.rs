@@ -46,7 +46,7 @@ pub(super) async fn explain(caller: Caller, Parameters(wanted): Parameters<Wante
         .findings
         .iter()
         .map(|it| finding(it, explanation.subject.as_ref(), &server));
-    let event = |entry: &Entry| json!({"time_ms": entry.event.time_ms, "text": entry.text()});
+    let event = |entry: &Entry| json!({"time_ms": entry.event.time_ms, "text": entry.text(), "kind": entry.event.kind});
     let mut shown = explanation.to_json(&server);
     shown["scope"] = explanation.scope.clone().into();
     shown["findings"] = findings.collect();

@@ -13,8 +13,11 @@ use axum::response::Response;
 use bytes::Bytes;
 use dohle_client::admin::any_groups::{AnyGroup, GroupProgress};
 use dohle_client::admin::groups::GroupListing;
+use dohle_client::admin::offsets::at;
 use dohle_client::cluster::Topics;
-use dohle_client::{Admin, ClientError, TopicPartition};
+use dohle_client::config::IsolationLevel::ReadUncommitted;
+use dohle_client::{Admin, ClientError};
+use dohle_diagnosis::group_state::{ObservedGroups, total_lag};
 use dohle_protocol::ErrorCode;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, WeakShared};
@@ -23,9 +26,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use super::groups::ends;
+use super::topics::offsets;
 use crate::caller::Caller;
 use crate::error::RestError;
-use crate::limits::{CONSOLE_GROUP_LISTINGS_MAX, CONSOLE_GROUPS_PAGE_MAX, GROUP_CHUNK_FIRST, GROUP_CHUNK_MAX, GROUP_CHUNK_PARTITIONS};
+use crate::limits::{
+    CONSOLE_GROUP_LISTINGS_MAX, CONSOLE_GROUPS_PAGE_MAX, CONSOLE_PROBE_TIMEOUT, GROUP_CHUNK_FIRST, GROUP_CHUNK_MAX, GROUP_CHUNK_PARTITIONS,
+};
 use crate::response::{Parameters, RestResult};
 
 /// The response header with the number of groups that match, on all pages.
@@ -132,19 +138,25 @@ async fn compute_page(caller: Caller, query: Query) -> Result<Page, RestError> {
     // ListGroups goes to the brokers that are known.
     admin.cluster().refresh_patiently(Topics::None).await?;
     let listed = admin.list_groups(&[], &[]).await?;
-    let mut matches = find_matches(&admin, &listed, &query).await?;
+    let observed = dohle_diagnosis::observe_groups(&admin, CONSOLE_PROBE_TIMEOUT, None).await;
+    let mut matches = find_matches(&admin, &observed, &listed, &query).await?;
     matches.sort_by(|one, other| query.compare(one, other));
     let limit = query.limit.unwrap_or(CONSOLE_GROUPS_PAGE_MAX);
     let shown = Vec::from_iter(matches.iter().skip(query.offset).take(limit).map(|found| found.listing));
     let mut rows = Vec::with_capacity(shown.len());
-    for_each_row(&admin, &shown, |_, row| rows.push(row)).await?;
+    for_each_row(&admin, &observed, &shown, |_, row| rows.push(row)).await?;
     Ok(Page {
         json: serde_json::to_vec(&rows).expect("plain data into memory").into(),
         total: matches.len(),
     })
 }
 
-async fn find_matches<'a>(admin: &Admin, listed: &'a [GroupListing], query: &Query) -> Result<Vec<Match<'a>>, RestError> {
+async fn find_matches<'a>(
+    admin: &Admin,
+    observed: &ObservedGroups,
+    listed: &'a [GroupListing],
+    query: &Query,
+) -> Result<Vec<Match<'a>>, RestError> {
     let words = Vec::from_iter(query.filter.split_whitespace().map(str::to_lowercase));
     let needs_rows = !words.is_empty() || query.topic.is_some() || matches!(query.sort, SortKey::Members | SortKey::Lag);
     if !needs_rows {
@@ -162,7 +174,7 @@ async fn find_matches<'a>(admin: &Admin, listed: &'a [GroupListing], query: &Que
             matches.push(Match { listing, number });
         }
     };
-    for_each_row(admin, &all, note_match).await?;
+    for_each_row(admin, observed, &all, note_match).await?;
     Ok(matches)
 }
 
@@ -181,6 +193,7 @@ impl Query {
 /// Describes the groups a chunk at a time, and passes their rows on in order.
 async fn for_each_row<'a>(
     admin: &Admin,
+    observed: &ObservedGroups,
     mut groups: &[&'a GroupListing],
     mut accept: impl FnMut(&'a GroupListing, Row),
 ) -> Result<(), RestError> {
@@ -192,14 +205,17 @@ async fn for_each_row<'a>(
         let described = admin.describe_any_groups(&names).await?;
         let progress = admin.group_progress(&typed).await?;
         let partitions = Vec::from_iter(progress.values().flatten().flat_map(|progress| progress.partitions.keys()));
-        let distinct = BTreeSet::from_iter(partitions.iter().copied().cloned());
+        let mut distinct = BTreeSet::from_iter(partitions.iter().copied().cloned());
+        distinct.extend(names.iter().flat_map(|id| observed.uncommitted(id)));
         let ends = ends(admin, distinct).await?;
+        let starts = offsets(admin, &Vec::from_iter(ends.keys().cloned()), at::EARLIEST, ReadUncommitted).await?;
         for &listing in chunk {
             let group = described.get(&listing.id).and_then(|group| group.as_ref().ok());
             let progress = progress.get(&listing.id).and_then(|progress| progress.as_ref().ok());
             let error = described.get(&listing.id).and_then(|group| group.as_ref().err());
             let is_hidden = error.and_then(ClientError::code) == Some(ErrorCode::GroupAuthorizationFailed);
-            let row = Row::new(listing, group, progress, &ends);
+            let lag = progress.and_then(|it| total_lag(&observed.lags(&listing.id, &it.partitions, &starts, &ends)));
+            let row = Row::new(listing, group, progress, lag);
             accept(listing, Row { is_hidden, ..row });
         }
         size = next_chunk_size(size, partitions.len());
@@ -218,28 +234,19 @@ fn type_name(listing: &GroupListing) -> &str {
 }
 
 impl Row {
-    fn new(
-        listing: &GroupListing,
-        group: Option<&AnyGroup>,
-        progress: Option<&GroupProgress>,
-        ends: &BTreeMap<TopicPartition, i64>,
-    ) -> Row {
+    fn new(listing: &GroupListing, group: Option<&AnyGroup>, progress: Option<&GroupProgress>, lag: Option<i64>) -> Row {
         let description = group.map(|group| &group.description);
         let positions = progress.into_iter().flat_map(|progress| &progress.partitions);
         let members = description.into_iter().flat_map(|description| &description.members);
-        let read = positions
-            .clone()
-            .map(|(tp, _)| tp)
-            .chain(members.flat_map(|member| &member.assignment));
+        let read = positions.map(|(tp, _)| tp).chain(members.flat_map(|member| &member.assignment));
         let topics: BTreeSet<&Arc<str>> = read.map(|tp| &tp.topic).collect();
-        let lags = positions.filter_map(|(tp, position)| Some(position.lag(*ends.get(tp)?)));
         Row {
             name: listing.id.clone(),
             group_type: type_name(listing).to_owned(),
             state: listing.state.clone(),
             members: description.map(|description| description.members.len()),
             topics: topics.into_iter().map(|topic| topic.to_string()).collect(),
-            lag: lags.reduce(i64::saturating_add),
+            lag,
             is_hidden: false,
         }
     }

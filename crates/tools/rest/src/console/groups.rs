@@ -19,6 +19,7 @@ use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
 use crate::groups::{describe, progress, readers};
+use crate::limits::CONSOLE_PROBE_TIMEOUT;
 use crate::response::{Parameters, RestResult, json, no_content};
 
 /// Names of groups stand in the query: a browser takes `..` out of a path.
@@ -30,18 +31,25 @@ pub(super) struct Named {
 pub(super) async fn get(caller: Caller, Parameters(Named { group }): Parameters<Named>) -> RestResult {
     let admin = caller.clients().admin().await?;
     let described = describe(&admin, &group).await?;
-    let positions = progress(&admin, &group, described.group_type).await?.partitions;
+    let (progress, observed) = tokio::join!(
+        progress(&admin, &group, described.group_type),
+        dohle_diagnosis::observe_groups(&admin, CONSOLE_PROBE_TIMEOUT, Some(group.as_str())),
+    );
+    let positions = progress?.partitions;
     let description = &described.description;
     let readers = readers(description);
-    let all: BTreeSet<TopicPartition> = positions.keys().chain(readers.keys().copied()).cloned().collect();
+    let mut all: BTreeSet<TopicPartition> = positions.keys().chain(readers.keys().copied()).cloned().collect();
+    all.extend(observed.uncommitted(&group));
     let ends = ends(&admin, all.clone()).await?;
     let starts = offsets(&admin, &Vec::from_iter(ends.keys().cloned()), at::EARLIEST, ReadUncommitted).await?;
+    let lags = observed.lags(&group, &positions, &starts, &ends).into_iter();
+    let lags = BTreeMap::from_iter(lags.filter_map(|it| Some((it.partition, it.records?))));
     let partitions = all.iter().map(|tp| {
         let (position, end) = (positions.get(tp), ends.get(tp).copied());
         let members = readers.get(tp).map(Vec::as_slice).unwrap_or_default();
         json!({
             "topic": &*tp.topic, "partition": tp.partition, "committed": position.map(|position| position.offset), "end": end,
-            "lag": end.zip(position).map(|(end, position)| position.lag(end)),
+            "lag": lags.get(tp),
             "start": starts.get(tp),
             "member": members.first().map(|member| &member.id), "readers": members.len(),
         })
@@ -54,6 +62,7 @@ pub(super) async fn get(caller: Caller, Parameters(Named { group }): Parameters<
     });
     Ok(json(&json!({
         "time_ms": now_ms(), "state": description.state, "assignor": description.assignor, "coordinator": description.coordinator,
+        "isolation_level": observed.isolation(), "quota": observed.quota(&description.members),
         "why_only_near": dohle_diagnosis::poison::why_only_near(described.group_type),
         "type": described.group_type.name(), "members": members.collect::<Value>(), "partitions": partitions.collect::<Value>(),
     })))

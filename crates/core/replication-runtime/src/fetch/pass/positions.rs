@@ -4,6 +4,7 @@ use bytes::Bytes;
 use dohle_protocol::ErrorCode;
 
 use super::FetchPass;
+use crate::fetch::partition_view::Isolation;
 use crate::fetch::readers::Consumer;
 use crate::local_replica::LocalReplica;
 
@@ -17,11 +18,16 @@ impl FetchPass {
         })
     }
 
+    pub fn is_read_committed(&self) -> bool {
+        self.limits.isolation == Isolation::ReadCommitted
+    }
+
     /// Records the consumer's fetch offset at each partition. Call it after the final read. `consumer` is called at most once.
     pub fn note_positions(&self, consumer: impl Fn() -> Consumer) {
         if self.is_from_follower() {
             return;
         }
+        let consumer = || consumer().reading_committed(self.is_read_committed());
         let mut known = None;
         for (wanted, result) in self.plan.partitions.iter().zip(&self.results) {
             let offset = wanted.fetch_offset;
@@ -30,11 +36,11 @@ impl FetchPass {
             {
                 replica
                     .readers
-                    .on_read(*known.get_or_insert_with(&consumer), offset.0, result.next_offset.0);
+                    .on_read(*known.get_or_insert_with(consumer), offset.0, result.next_offset.0);
             } else if result.response.error_code == ErrorCode::OffsetOutOfRange.code()
                 && let Ok(replica) = self.replica(wanted)
             {
-                replica.readers.on_out_of_range(*known.get_or_insert_with(&consumer), offset.0);
+                replica.readers.on_out_of_range(*known.get_or_insert_with(consumer), offset.0);
             }
         }
     }
