@@ -111,7 +111,8 @@ def test_a_dead_broker_stands_above_the_writes_that_it_fails_and_stays_in_the_ti
         "orders-0 reached min.insync.replicas",
     )
     assert len(set(events)) == len(events), events
-    assert timeline(alive.address, "topic", "spared") == ["Created topic spared"]
+    (created,) = timeline(alive.address, "topic", "spared")
+    assert created.startswith("Created topic spared ")
 
     dohle("support-bundle", "--bootstrap-server", alive.address, "--output", str(tmp_path / "bundle.tar.gz"), "--log", os.devnull)
     with tarfile.open(tmp_path / "bundle.tar.gz") as bundle:
@@ -249,7 +250,8 @@ def test_a_user_learns_nothing_of_other_topics_or_the_brokers(tmp_path: pathlib.
     )
     as_bob = ("--command-config", str(settings))
     assert "a-secret" in tool(node.address, "explain")
-    assert [event for event in timeline(node.sasl, *as_bob) if "bob" not in event] == ["Created topic his"]
+    created = "Created topic his with 1 partition and 1 replica, by client rdkafka at 127.0.0.1"
+    assert [event for event in timeline(node.sasl, *as_bob) if "bob" not in event] == [created]
     assert str(node.data) not in tool(node.sasl, "explain", "broker", "1", *as_bob)
     for name in "a-secret", "absent":
         assert tool(node.sasl, "explain", "topic", name, *as_bob, status=1).startswith(f"Nothing is known about topic {name}.")

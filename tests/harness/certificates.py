@@ -24,13 +24,13 @@ class Authority:
         usage = ("-addext", "keyUsage=critical,keyCertSign,cRLSign")
         openssl("req", "-x509", *NEW_KEY, *usage, "-days", DAYS, "-subj", f"/CN={name}", "-keyout", self.key, "-out", self.path)
 
-    def sign(self, name, hosts="DNS:localhost,IP:127.0.0.1"):
+    def sign(self, name, hosts="DNS:localhost,IP:127.0.0.1", days=DAYS):
         """Path of a file with a new certificate and its key."""
         files = {ending: self.folder / f"{name}.{ending}" for ending in ("key", "csr", "crt", "ext", "pem")}
         openssl("req", *NEW_KEY, "-subj", f"/CN={name}", "-keyout", files["key"], "-out", files["csr"])
         files["ext"].write_text(f"subjectAltName={hosts}\n")
         openssl(
-            "x509", "-req", "-in", files["csr"], "-CA", self.path, "-CAkey", self.key, "-CAcreateserial", "-days", DAYS,
+            "x509", "-req", "-in", files["csr"], "-CA", self.path, "-CAkey", self.key, "-CAcreateserial", "-days", days,
             "-extfile", files["ext"], "-out", files["crt"],
         )  # fmt: skip
         files["pem"].write_text(files["crt"].read_text() + files["key"].read_text())

@@ -19,7 +19,7 @@ mod partitions;
 mod quorum;
 #[cfg(test)]
 pub(crate) mod sample;
-pub(crate) mod settings;
+mod settings;
 mod slow;
 pub(crate) mod slow_writes;
 mod sync_limit;

@@ -41,7 +41,7 @@ fn is_invalid(certificate: &CertificateValidity) -> bool {
 }
 
 /// Whether no client can accept what the broker presents on this listener.
-pub(crate) fn has_invalid_certificate(snapshot: &ClusterSnapshot, id: i32, listener: &str) -> bool {
+pub(super) fn has_invalid_certificate(snapshot: &ClusterSnapshot, id: i32, listener: &str) -> bool {
     let mut certificates = snapshot.reports.get(&id).into_iter().flat_map(|report| &report.certificates);
     certificates.any(|it| it.listener == listener && is_invalid(it))
 }
