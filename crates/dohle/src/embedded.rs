@@ -106,6 +106,7 @@ impl Embedded {
         for (prefix, server) in servers {
             let Some(server) = server else { continue };
             server.audit = Arc::clone(broker.audit_log());
+            server.set_user_mechanisms(broker.password_mechanisms());
             server.server_tls().for_each(|tls| config.security_files.add_server(prefix, tls));
         }
         if let Some(config) = configs.schema_registry {

@@ -17,6 +17,9 @@ pub struct SecurityRequest {
     /// The consumer groups for [`SecurityState::hidden_groups`] and [`SecurityState::groups_with_hidden_configs`].
     #[field(tag = 0)]
     pub group_ids: Vec<String>,
+    /// The users for [`SecurityState::plain_users`].
+    #[field(tag = 1)]
+    pub users: Vec<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 
@@ -45,6 +48,9 @@ pub struct SecurityState {
     /// The request's consumer groups whose configuration the caller may not read.
     #[field(tag = 2)]
     pub groups_with_hidden_configs: Vec<String>,
+    /// The request's users that have a PLAIN password in the broker's configuration. It needs Alter permission on the cluster.
+    #[field(tag = 3)]
+    pub plain_users: Vec<String>,
     pub unknown_tagged_fields: TaggedFields,
 }
 

@@ -39,6 +39,18 @@ pub struct ConfigPreview {
     pub deletion: Option<RecordDeletion>,
 }
 
+impl ConfigPreview {
+    /// The new `retention.ms`, if records expire sooner than before.
+    pub fn shorter_retention_ms(&self) -> Option<i64> {
+        Tightening::between(&self.before, &self.after)
+            .into_iter()
+            .find_map(|tightening| match tightening {
+                Tightening::Age { max_ms } => Some(max_ms),
+                _ => None,
+            })
+    }
+}
+
 /// Records that a new configuration would delete. They are counted by offsets, and logs are deleted by whole segments, so fewer may be
 /// deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]

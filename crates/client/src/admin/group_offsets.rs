@@ -31,37 +31,26 @@ impl Admin {
 
     /// Commits offsets for a group that has no members.
     pub async fn alter_group_offsets(&self, group: &str, offsets: &GroupOffsets) -> Result<PerPartition, ClientError> {
-        let topics = by_topic(offsets).into_iter().map(|(topic, partitions)| OffsetCommitRequestTopic {
-            name: topic.to_string(),
-            partitions: partitions
-                .into_iter()
-                .map(|(partition_index, committed)| OffsetCommitRequestPartition {
-                    partition_index,
-                    committed_offset: committed.offset,
-                    committed_leader_epoch: committed.leader_epoch,
-                    committed_metadata: Some(committed.metadata.clone()),
-                    ..Default::default()
-                })
-                .collect(),
-            ..Default::default()
-        });
-        let request = OffsetCommitRequest {
-            group_id: group.to_owned(),
-            topics: topics.collect(),
-            ..Default::default()
-        };
-        self.cluster
-            .retry(async || {
-                let connection = self.cluster.coordinator(group).await?;
-                let response = connection.call_up_to(&request, COMMIT_BY_NAME).await?;
-                let results = response
-                    .topics
-                    .into_iter()
-                    .flat_map(|topic| topic.partitions.into_iter().map(move |p| (topic.name.clone(), p)));
-                let results = results.map(|(topic, p)| partition_result(topic, p.partition_index, p.error_code));
-                unless_to_be_retried(results.collect())
-            })
-            .await
+        let request = commit_request(group, offsets);
+        // Not `Cluster::retry`, whose future is not `Send`.
+        let mut retries = self.cluster.retries();
+        loop {
+            match self.commit_once(group, &request).await {
+                Ok(results) => return Ok(results),
+                Err(error) => retries.after(error).await?,
+            }
+        }
+    }
+
+    async fn commit_once(&self, group: &str, request: &OffsetCommitRequest) -> Result<PerPartition, ClientError> {
+        let connection = self.cluster.coordinator(group).await?;
+        let response = connection.call_up_to(request, COMMIT_BY_NAME).await?;
+        let results = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions.into_iter().map(move |p| (topic.name.clone(), p)));
+        let results = results.map(|(topic, p)| partition_result(topic, p.partition_index, p.error_code));
+        unless_to_be_retried(results.collect())
     }
 
     /// Deletes the group's committed offsets for partitions that none of its members subscribes to.
@@ -93,6 +82,28 @@ impl Admin {
                     .collect())
             })
             .await
+    }
+}
+
+fn commit_request(group: &str, offsets: &GroupOffsets) -> OffsetCommitRequest {
+    let topics = by_topic(offsets).into_iter().map(|(topic, partitions)| OffsetCommitRequestTopic {
+        name: topic.to_string(),
+        partitions: partitions
+            .into_iter()
+            .map(|(partition_index, committed)| OffsetCommitRequestPartition {
+                partition_index,
+                committed_offset: committed.offset,
+                committed_leader_epoch: committed.leader_epoch,
+                committed_metadata: Some(committed.metadata.clone()),
+                ..Default::default()
+            })
+            .collect(),
+        ..Default::default()
+    });
+    OffsetCommitRequest {
+        group_id: group.to_owned(),
+        topics: topics.collect(),
+        ..Default::default()
     }
 }
 

@@ -31,6 +31,7 @@ use dohle_network::{Authorizer, BoundListener, ClientObserver, ConnectionService
 use dohle_node_config::config::{Endpoint, KafkaNames, Listener, NodeConfig, Settings, Voters};
 use dohle_node_config::{config, memory};
 use dohle_protocol::id::BrokerId;
+use dohle_protocol::scram_mechanism::ScramMechanism;
 use dohle_quorum::{Quorum, QuorumConfig};
 use dohle_registry_runtime::SchemaRegistry;
 use dohle_replication_runtime::{
@@ -386,6 +387,22 @@ impl Broker {
     /// The broker's schema registry. Every broker has one for validation; it serves clients only if the caller adds an HTTP server.
     pub fn schema_registry(&self) -> &Arc<SchemaRegistry> {
         &self.state.schema_registry
+    }
+
+    /// Returns a function from a user to the names of the SASL mechanisms for which that user has a password.
+    pub fn password_mechanisms(&self) -> impl Fn(&str) -> Vec<&'static str> + Send + Sync + use<> {
+        let state = Arc::downgrade(&self.state);
+        move |user: &str| {
+            let Some(state) = state.upgrade() else { return Vec::new() };
+            let image = state.quorum.image();
+            let scram = ScramMechanism::ALL
+                .into_iter()
+                .filter(|mechanism| image.scram_credential(user, *mechanism).is_some());
+            scram
+                .map(ScramMechanism::name)
+                .chain(state.config.has_plain_password(user).then_some("PLAIN"))
+                .collect()
+        }
     }
 
     /// The node's audit log, which the servers in its process share.

@@ -4,7 +4,10 @@
 //! `collect` queries the nodes and keeps their responses as `snapshot`. `check` turns those into a [`report::Report`] with [`findings`].
 //! [`causes`] and [`advice`] then check each finding's possible causes and remedies against the snapshot.
 //! An [`explanation::Explanation`] has the findings about one [`Subject`], with its tables and its timeline. Only `collect` does I/O.
+//!
+//! [`access`] and [`reset_plan`] stand apart: they are what the tools and the console both work out before a change.
 
+pub mod access;
 pub mod advice;
 pub mod causes;
 mod check;
@@ -15,6 +18,7 @@ pub mod group_state;
 mod limits;
 pub mod poison;
 pub mod report;
+pub mod reset_plan;
 mod snapshot;
 mod subject;
 

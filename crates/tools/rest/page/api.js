@@ -6,11 +6,24 @@ import { time } from "./format.js";
 /** What /api/cluster has said last. @type {Record<string, any>} */
 export const cluster = {};
 
-/** The value of `Authorization` and the user's name. They last as long as the tab. */
+/**
+ * The value of `Authorization` and the user's name. They last as long as the tab, or until any tab logs out.
+ * A duplicated tab has its own copy, so a login counts only while the mark of the latest logout, which all tabs share, is unchanged.
+ */
 export const session = {
-  get: () => JSON.parse(sessionStorage.getItem("login")),
-  set: (login) => sessionStorage.setItem("login", JSON.stringify(login)),
+  get() {
+    const login = JSON.parse(sessionStorage.getItem("login"));
+    return login?.after === localStorage.getItem("logout") ? login : null;
+  },
+  set: (login) => sessionStorage.setItem("login", JSON.stringify(login && { ...login, after: localStorage.getItem("logout") })),
+  endEverywhere: () => localStorage.setItem("logout", `${Date.now()} ${Math.random()}`),
 };
+
+/** The sentence for an error body of the node. */
+export function errorOf({ error_code, message }) {
+  if (error_code === 40301) return `Your user is not authorized for this. ${message}`;
+  return error_code === 40403 ? "There is no such topic." : message;
+}
 
 /**
  * The response, if it is a success. Paths are relative, so a gateway may put the console below one of its own.
@@ -29,10 +42,7 @@ export async function request(path, { method, query, body, signal, login = sessi
   if (response.ok) return response;
   const told = await response.json().catch(() => ({}));
   if (response.status === 401) dispatchEvent(new Event("unauthorized"));
-  let message = told.message ?? `HTTP ${response.status}`;
-  if (told.error_code === 40301) message = `Your user is not authorized for this. ${message}`;
-  if (told.error_code === 40403) message = "There is no such topic.";
-  throw Object.assign(new Error(message), { status: response.status });
+  throw Object.assign(new Error(errorOf(told) ?? `HTTP ${response.status}`), { status: response.status });
 }
 
 export async function call(path, options) {

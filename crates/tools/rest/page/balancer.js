@@ -26,7 +26,7 @@ function remaining({ blocked_by, remaining_ms }) {
 
 /** @param {State} state */
 function notices({ problems, marked, directories, waiting }) {
-  const left = (/** @type {number} */ replicas) => `is draining; replicas left: ${replicas < 0 ? "unknown" : count(replicas)}.`;
+  const left = (/** @type {number} */ replicas) => (replicas ? `is draining; replicas left: ${replicas < 0 ? "unknown" : count(replicas)}.` : "is drained.");
   const draining = marked.filter((it) => it.draining).map((it) => `Broker ${it.id} ${left(it.replicas)}`);
   const disks = directories.map((it) => `${it.path} of broker ${it.broker} ${left(it.replicas)}`);
   const notes = [...draining, ...disks, ...waiting].map((text) => notice("", visible(text)));

@@ -3,7 +3,7 @@
 import { call, liveTable, v3 } from "./api.js";
 import { change } from "./change.js";
 import { configCommand } from "./command.js";
-import { badge, button, field, h, input, muted, notice, replace } from "./dom.js";
+import { badge, button, field, input, muted } from "./dom.js";
 import { duration, size, visible } from "./format.js";
 import { table } from "./table.js";
 
@@ -14,51 +14,28 @@ const SOURCES = {
   STATIC_BROKER_CONFIG: "server.properties",
 };
 
-/** Keys of a broker that decide which records its topics keep. */
-const DELETING = /^log\.(retention\.(ms|bytes)|cleanup\.policy)$/;
-
 /** `type` is topics or brokers. What is set comes first. */
 export function configs(type, name, parameters, signal) {
   const isOwn = (entry) => entry.source === (type === "topics" ? "DYNAMIC_TOPIC_CONFIG" : "DYNAMIC_BROKER_CONFIG");
   const source = (entry) => SOURCES[entry.source] ?? "default";
-  const alter = (entry, title, verb, fields, valueOf) => {
-    const consent = h("div");
-    // A change that deletes records is made only when the box for this very value is ticked.
-    const confirmDeletion = async (value, ticked) => {
-      if (ticked === JSON.stringify(value)) return;
-      const { deletes } = await call("api/topic/preview", { body: { topic: name, key: entry.name, value } });
-      if (!deletes) return;
-      const box = input("deletion", { type: "checkbox", value: JSON.stringify(value) });
-      replace(consent, notice("warn", `This deletes ${deletes}.`), h("label", { class: "check" }, box, "Permanently delete these records"));
-      throw new Error("Nothing is changed until you confirm the deletion.");
-    };
+  const target = type === "topics" ? { kind: "topic_config", topic: name } : { kind: "broker_config", broker: Number(name) };
+  const alter = (entry, title, verb, fields, valueOf) =>
     change({
       title,
       verb,
-      danger: type === "brokers" && DELETING.test(entry.name) && "This applies to every topic without its own override, and may permanently delete records.",
-      fields: [fields, consent],
+      fields,
+      // A secret is sent only once it is complete.
+      hasPreview: !entry.is_sensitive,
       command: (given) => configCommand(type, name, entry.name, valueOf(given)),
-      run: async (given) => {
-        const value = valueOf(given);
-        if (type === "topics") await confirmDeletion(value, given.deletion);
-        await call(v3(type, name, "configs:alter"), { body: { data: [{ name: entry.name, value, operation: value === null ? "DELETE" : "SET" }] } });
-        return `${entry.name} is ${value === null ? "reset" : "changed"}.`;
-      },
+      request: (given) => ({ ...target, name: entry.name, value: valueOf(given) }),
     });
-  };
   const edit = (entry) => {
-    const hint = h("span", null, meaning(entry.name, entry.value));
-    const oninput = ({ target }) => (hint.textContent = meaning(entry.name, target.value));
     // A secret is not told, so its field opens empty, and must not be sent so.
     const secret = entry.is_sensitive && { required: true, pattern: ".*\\S.*", placeholder: "The new value" };
-    const fields = field("Value", input("value", { value: entry.value, oninput, ...secret }), hint);
+    const fields = field("Value", input("value", { value: entry.value, ...secret }));
     alter(entry, `Change ${entry.name}`, "Change", fields, ({ value }) => value.trim());
   };
-  const reset = (entry) => {
-    const next = entry.synonyms.find((synonym) => synonym.source !== entry.source);
-    const then = h("p", null, next?.value ? `The value becomes ${next.value}, from ${next.name}.` : "The default applies again.");
-    alter(entry, `Reset ${entry.name}`, "Reset", then, () => null);
-  };
+  const reset = (entry) => alter(entry, `Reset ${entry.name}`, "Reset", null, () => null);
   const actions = (entry) => [
     !entry.is_read_only && button("Change", () => edit(entry), "small", `Change ${entry.name}`),
     isOwn(entry) && button("Reset", () => reset(entry), "small", `Reset ${entry.name}`),

@@ -4,6 +4,7 @@ import { call, live } from "./api.js";
 import { chart } from "./chart.js";
 import { h, heading, href, input, muted, notice, replace, section, select } from "./dom.js";
 import { count, counted, duration, time, visible } from "./format.js";
+import { restoreButton } from "./offsets.js";
 import { table } from "./table.js";
 
 /** @typedef {{type: string, name: string}} Subject */
@@ -12,7 +13,7 @@ import { table } from "./table.js";
 /** @typedef {{text: string, command: string | null, target: Target | null}} Step */
 /** @typedef {{caption: string, count: number, first: Case[], possible_causes: {cause: string, sign: string}[], steps: Step[], not_advised: string[], caused_by: string | null, trouble: boolean, advisory: boolean, risk: boolean, loss: boolean}} Finding */
 /** @typedef {{title: string, keys: string[], headers: string[], rows: string[][]}} Table */
-/** @typedef {{time_ms: number, text: string}} Entry */
+/** @typedef {{time_ms: number, text: string, kind?: string}} Entry */
 /** @typedef {{time_ms: number, records: number, lag_ms: number | null}} Sample */
 /** @typedef {{summary: string, scope: string | null, findings: Finding[], tables: Table[], lag_samples: Sample[], timeline: Entry[], gaps: string[], unknown: Omit<Case, "about">[]}} Explanation */
 
@@ -50,7 +51,7 @@ export function diagnosis({ type, name = "" }, signal) {
     plots[0].set([], samples.map((sample) => [sample.time_ms, sample.records]), []);
     plots[1].set([], samples.flatMap(({ time_ms, lag_ms }) => (lag_ms === null ? [] : [[time_ms, lag_ms / 1000]])), []);
     replace(tables, explained.tables.map(tableOf));
-    replace(timeline, events(explained.timeline));
+    replace(timeline, events(explained.timeline, type === "group" ? name : undefined));
     const unknown = explained.unknown.map(({ what, reason }) => `Not known: ${what}: ${reason}`);
     replace(gaps, [...explained.gaps, ...unknown].map((gap) => notice("", visible(gap))));
   };
@@ -112,11 +113,13 @@ function tableOf({ title, keys, headers, rows }) {
   return section(visible(title), shown.node);
 }
 
-/** The latest first. @param {Entry[]} all */
-function events(all) {
+/** The latest first. @param {Entry[]} all @param {string | undefined} group */
+function events(all, group) {
+  /** @param {Entry} event */
+  const restore = ({ kind, time_ms }) => group !== undefined && (kind === "offsets_reset" || kind === "offsets_deleted") && [" ", restoreButton(group, time_ms)];
   if (!all.length) return h("p", { class: "empty" }, "No events in the last hour.");
   /** @param {Entry} event */
-  const item = (event) => h("li", null, h("time", null, time(event.time_ms)), h("div", null, visible(event.text)));
+  const item = (event) => h("li", null, h("time", null, time(event.time_ms)), h("div", null, visible(event.text), restore(event)));
   const earlier = all.length > EVENTS_MAX && h("li", null, muted(`and ${counted(all.length - EVENTS_MAX, "earlier event")}`));
   return h("ol", { class: "timeline" }, all.slice(-EVENTS_MAX).reverse().map(item), earlier);
 }

@@ -1,13 +1,12 @@
 // One group: its lag over time, partitions, members and rebalances, and the dialogs that change it.
 
-import { call, live } from "./api.js";
-import { change } from "./change.js";
+import { call, cluster, live } from "./api.js";
 import { chart } from "./chart.js";
-import { command } from "./command.js";
 import { explainLink } from "./diagnosis.js";
-import { bar, button, field, figures, h, heading, href, input, muted, notice, replace, section, select, topicLink } from "./dom.js";
+import { bar, button, figures, h, heading, muted, notice, replace, section, select, topicLink } from "./dom.js";
 import { count, counted, partitionList, sum, visible } from "./format.js";
 import { isRebalancing, stateBadge, typeName } from "./groups.js";
+import { deleteGroup, moveOffset, resetList, resetOffsets } from "./offsets.js";
 import { loadStalls, showAround, stallNotice } from "./poison.js";
 import { hostOf, memberName, rebalances } from "./rebalances.js";
 import { numbers, table } from "./table.js";
@@ -16,7 +15,6 @@ const SAMPLE_MS = 2000;
 /** The past may take a long scan, which is not begun again at once after it has failed. */
 const PAST_RETRY_MS = 60_000;
 const WINDOWS = [["15", "15 minutes"], ["60", "1 hour"], ["360", "6 hours"], ["1440", "24 hours"]];
-const TOOLS = { share: "share-groups", streams: "streams-groups" };
 /** Where the lag and the rebalances come from. Only classic groups write a record for each generation. */
 const ESTIMATED = "The dashed line is estimated from commits and message timestamps; the solid one is measured.";
 const SEEN = "what this page has seen since it was opened.";
@@ -25,7 +23,8 @@ const SOURCES = { classic: `${ESTIMATED} Triangles mark rebalances.`, share: `La
 export function group(parameters, signal) {
   const { name = "" } = parameters;
   const [alert, summary, timeline, source] = [h("div"), h("div"), h("div", { class: "card past", tabindex: 0 }), h("p", { class: "muted" })];
-  const plot = chart("Lag over time");
+  const plot = chart("Lag over time", cluster.is_restricted ? { empty: "The group has no committed offsets that your user may see." } : {});
+  const actions = h("div", { class: "actions", hidden: true });
   const minutes = select("minutes", "Time shown", WINDOWS, "60");
   const past = { lag: [], generations: [], next: undefined, minutes: null, lacking: null, retryAt: 0 };
   // Samples of the lag and changes of the members, as this page has seen them.
@@ -63,6 +62,8 @@ export function group(parameters, signal) {
   const update = async () => {
     const stalling = loadStalls(signal);
     now = await call("api/group", { query: { group: name }, signal });
+    // Only a group that exists can be changed.
+    actions.hidden = false;
     const lag = now.partitions.some((partition) => partition.lag !== null) ? sum(now.partitions, (partition) => partition.lag) : null;
     if (lag !== null) samples.push([now.time_ms, lag]);
     // A page that stays open keeps every second one of its older samples.
@@ -86,10 +87,11 @@ export function group(parameters, signal) {
   };
   minutes.addEventListener("change", () => dispatchEvent(new Event("changed")));
   const lag = section("Lag", h("div", { class: "card plot" }, h("div", { class: "tools" }, plot.reading, minutes), plot.node, source));
-  const content = [alert, summary, lag, section("Rebalances", timeline), section("Partitions", partitions.node), section("Members", members.node)];
+  const hidden = cluster.is_restricted && notice("", "Offsets and lag in topics that your user may not describe are hidden.");
+  const content = [alert, hidden, summary, lag, section("Rebalances", timeline), section("Partitions", partitions.node), section("Members", members.node)];
   const topics = () => [...new Set(now?.partitions.map((partition) => partition.topic))];
-  const actions = [button("Reset offsets", () => reset(name, now?.type, topics())), button("Delete", () => remove(name, now?.type), "danger")];
-  return [heading("Groups", visible(name), explainLink("group", name), actions), live(signal, SAMPLE_MS, content, update)];
+  actions.append(button("Reset offsets", () => resetOffsets(name, now.type, topics())), button("Delete", () => deleteGroup(name, now.type), "danger"));
+  return [heading("Groups", visible(name), explainLink("group", name), actions), live(signal, SAMPLE_MS, content, update), resetList(name, signal)];
 }
 
 function lossNotice(partitions) {
@@ -106,7 +108,7 @@ function partitionTable(name, group) {
     // The row may be older than the offsets.
     const latest = () => group().partitions.find((other) => other.topic === topic && other.partition === partition);
     const next = end > start && button("Messages", () => showAround(name, group(), latest()), "small", `Messages of ${topic} ${partition}`);
-    return [button("Move", () => move(name, group().type, latest()), "small", `Move ${topic} ${partition}`), next];
+    return [button("Move", () => moveOffset(name, group().type, latest()), "small", `Move ${topic} ${partition}`), next];
   };
   return table({
     label: "Partitions",
@@ -136,58 +138,5 @@ function memberTable() {
       { ...text("Host", hostOf), class: "data unbroken" },
       text("Partitions", (member) => partitionList(member.partitions)),
     ],
-  });
-}
-
-function resetCommand(group, type, partitions, target) {
-  const scope = [type === "streams" ? "--input-topic" : "--topic", partitions];
-  return command(TOOLS[type] ?? "consumer-groups", "--reset-offsets", ["--group", group], scope, target, "--execute");
-}
-
-/** Proposes to skip one message. */
-function move(group, type, { topic, partition, committed, end }) {
-  const offset = input("offset", { type: "number", required: true, min: 0, max: end, value: committed === null ? "" : Math.min(committed + 1, end ?? Infinity) });
-  change({
-    title: `Move ${visible(group)} in partition ${partition} of ${topic}`,
-    verb: "Move",
-    danger: "The group will read messages again, or skip some. Its consumers must be stopped.",
-    fields: field("Next offset to read", offset, committed !== null && `It is ${committed} now. One more skips a single message.`),
-    command: ({ offset }) => resetCommand(group, type, `${topic}:${partition}`, ["--to-offset", offset && Number(offset)]),
-    run: async ({ offset }) => {
-      await call("api/group/move", { body: { group, topic, partition, offset: Number(offset) } });
-      return `The group goes on at offset ${offset}.`;
-    },
-  });
-}
-
-function reset(group, type, topics) {
-  const to = select("to", "Move to", Object.entries({ earliest: "Earliest", latest: "Latest", time: "Timestamp" }));
-  const when = input("when", { type: "datetime-local", step: 1, required: true, min: "1970-01-02T00:00", disabled: true });
-  to.addEventListener("input", () => (when.disabled = to.value !== "time"));
-  const topic = Object.assign(select("topic", "Topic", topics.map((topic) => [topic, topic])), { required: true });
-  change({
-    title: `Reset the offsets of ${visible(group)}`,
-    verb: "Reset",
-    danger: "The group will read messages again, or skip some. Its consumers must be stopped.",
-    fields: [field("Topic", topic), h("div", { class: "pair" }, field("Move to", to), field("Time", when))],
-    command: ({ topic, to, when }) => resetCommand(group, type, topic, to === "time" ? ["--to-datetime", when && new Date(when).toISOString()] : `--to-${to}`),
-    run: async ({ topic, to, when }) => {
-      await call("api/group/reset", { body: { group, topic, time: { earliest: -2, latest: -1 }[to] ?? new Date(when).getTime() } });
-      return `The offsets for ${topic} are reset.`;
-    },
-  });
-}
-
-function remove(group, type) {
-  change({
-    title: `Delete ${visible(group)}`,
-    verb: "Delete",
-    danger: "All offsets that the group has committed are lost.",
-    command: () => command(TOOLS[type] ?? "consumer-groups", "--delete", ["--group", group]),
-    run: async () => {
-      await call("api/group", { method: "DELETE", query: { group } });
-      location.hash = href("groups");
-      return `Group ${visible(group)} is deleted.`;
-    },
   });
 }

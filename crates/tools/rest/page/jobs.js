@@ -1,10 +1,9 @@
-// The buttons and dialogs that start and end maintenance, a drain and a rebalance. Each start shows its dry run first.
+// The buttons and dialogs that start and end maintenance, a drain and a rebalance. Each start shows its moves first.
 
-import { call } from "./api.js";
 import { change } from "./change.js";
 import { command } from "./command.js";
-import { button, h, notice } from "./dom.js";
-import { count, counted, size, visible } from "./format.js";
+import { button, h } from "./dom.js";
+import { count, counted, size } from "./format.js";
 import { table } from "./table.js";
 
 /** @typedef {{partition: string, from: number, to: number, reason: string, bytes: number}} PlannedMove */
@@ -36,49 +35,44 @@ const JOBS = {
       verb: "Start maintenance",
       flag: "--enable",
       effect: "Other brokers take over its leadership. It keeps its replicas however long it is down, and balancing pauses.",
-      done: "The broker is in maintenance.",
     },
-    end: { verb: "End maintenance", flag: "--disable", effect: "The broker leads its partitions again.", done: "The maintenance has ended." },
+    end: { verb: "End maintenance", flag: "--disable", effect: "The broker leads its partitions again." },
   },
   drain: {
-    start: { verb: "Drain", flag: "", effect: "All its replicas move to other brokers, and it gets no new ones.", done: "The broker is draining." },
-    end: { verb: "Cancel drain", flag: "--cancel", effect: "The broker takes replicas again. Finished moves stay.", done: "The drain is cancelled." },
+    start: { verb: "Drain", flag: "", effect: "All its replicas move to other brokers, and it gets no new ones." },
+    end: { verb: "Cancel drain", flag: "--cancel", effect: "The broker takes replicas again. Finished moves stay." },
   },
   balance: {
-    start: { verb: "Balance", flag: "--execute", effect: "The controller evens out racks, disks and load once.", done: "The rebalance has started." },
-    end: { verb: "Cancel rebalance", flag: "--cancel", effect: "Finished moves stay.", done: "The rebalance is cancelled." },
+    start: { verb: "Balance", flag: "--execute", effect: "The controller evens out racks, disks and load once." },
+    end: { verb: "Cancel rebalance", flag: "--cancel", effect: "Finished moves stay." },
   },
 };
 
-/** @param {Instruction} instruction */
-async function dryRun(instruction) {
-  /** @type {{total: number, bytes: number, moves: PlannedMove[], problems: string[]}} */
-  const { total, bytes, moves, problems } = await call("api/balancer/plan", { query: instruction });
+/** @param {{total: number, bytes: number, moves: PlannedMove[]}} plan */
+function plannedMoves({ total, bytes, moves }) {
   const toCopy = { title: "Size", number: true, cell: (/** @type {PlannedMove} */ move) => (move.bytes > 0 ? size(move.bytes) : "–") };
   const list = table({ label: "Planned moves", pageRows: 5, columns: [...moveColumns, toCopy] });
   list.set(moves);
   const outcome = total ? `${counted(total, "move")}, with ${bytes ? size(bytes) : "nothing"} to copy.` : "nothing would move.";
   const summary = h("p", null, h("strong", null, "Dry run: "), outcome, moves.length < total && ` The first ${count(moves.length)} are listed.`);
-  return h("div", { class: "plan" }, summary, problems.map((text) => notice("warn", visible(text))), total > 0 && list.node);
+  return [summary, total > 0 && list.node];
 }
 
 /** Ends the job if it is running, and starts it otherwise. @param {Instruction} instruction @param {boolean} isRunning */
 export function jobButton(instruction, isRunning) {
   const { job, broker } = instruction;
   const step = isRunning ? "end" : "start";
-  const { verb, flag, effect, done } = JOBS[job][step];
+  const { verb, flag, effect } = JOBS[job][step];
   const title = broker === undefined ? verb : `${verb}: node ${broker}`;
   const open = () =>
     change({
       title,
       verb,
       fields: h("p", null, effect),
-      dryRun: isRunning ? undefined : () => dryRun(instruction),
+      hasPreview: !isRunning,
+      details: plannedMoves,
       command: () => command(`cluster ${job}`, ["--id", broker], flag),
-      run: async () => {
-        await call(`api/balancer/${step}`, { body: instruction });
-        return done;
-      },
+      request: () => ({ kind: `${step}_job`, ...instruction }),
     });
   return button(verb, open, "small", title);
 }

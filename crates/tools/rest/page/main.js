@@ -66,13 +66,16 @@ async function askForLogin(message) {
 
 /** A single sign-on session lives on the node, so it has ended only once the node has confirmed that. */
 async function logOut() {
+  const hadPassword = Boolean(session.get());
+  if (hadPassword) session.endEverywhere();
   // Another tab may have signed in with a cookie, which would outlast this tab's password.
-  if (session.get() && !(await call("api/about").catch(() => ({}))).oidc_url) return askForLogin();
+  if (hadPassword && !(await call("api/about").catch(() => ({}))).oidc_url) return askForLogin();
   session.set(null);
   // Requests in flight may get 401, and must not show the form without the message.
   isAsking = true;
   try {
     const url = await signOut().finally(() => (isAsking = false));
+    session.endEverywhere();
     await askForLogin(notice("", "You are logged out. ", url && h("a", { href: url }, "Also log out of your identity provider")));
   } catch (error) {
     toast(`You are still logged in. ${error.message}`);
@@ -110,5 +113,6 @@ element("#theme").onclick = switchTheme;
 element("#leave").onclick = logOut;
 addEventListener("hashchange", route);
 addEventListener("unauthorized", () => askForLogin());
+addEventListener("storage", ({ key }) => key === "logout" && askForLogin(notice("", "You have logged out in another tab.")));
 addEventListener("keydown", onKey);
 finishSignIn().then(start, (error) => askForLogin(notice("bad", error.message)));

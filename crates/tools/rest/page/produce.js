@@ -1,6 +1,6 @@
 // The dialog that produces one message.
 
-import { call, cluster, v3 } from "./api.js";
+import { call, cluster } from "./api.js";
 import { change } from "./change.js";
 import { command, piped } from "./command.js";
 import { field, h, input } from "./dom.js";
@@ -71,9 +71,6 @@ const produceCommand = (topic, message, ofKey, ofValue) => {
   return piped(line.join(""), command("console-producer", ["--topic", topic], ["--partition", partition && Number(partition)], ...flags));
 };
 
-/** @param {string} text */
-const base64 = (text) => btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
-
 /** @type {(topic: string, partitions: number) => void} */
 export const produce = (topic, partitions) => {
   const [key, tombstone] = [input("key"), input("tombstone", { type: "checkbox" })];
@@ -96,19 +93,16 @@ export const produce = (topic, partitions) => {
       field("Headers", headers, "One NAME=VALUE or NAME: VALUE per line. A name alone has a null value."),
     ],
     command: (/** @type {Record<string, string>} */ given) => produceCommand(topic, messageOf(given), keys.chosen(), values.chosen()),
-    run: async (/** @type {Record<string, string>} */ given) => {
+    hasPreview: false,
+    uncertain: "The message may have been written.",
+    request: async (/** @type {Record<string, string>} */ given) => {
       const message = messageOf(given);
-      const entry = {
-        id: "1",
-        partition_id: message.partition ? Number(message.partition) : undefined,
-        key: await keys.encode(message.key),
-        value: await values.encode(message.value),
-        headers: message.headers.map(([name, text]) => ({ name, value: text === null ? null : base64(text) })),
-      };
-      const { successes, failures } = await call(v3("topics", topic, "records:batch"), { body: { entries: [entry] } });
-      if (failures.length) throw new Error(failures[0].message);
-      const [{ offset, partition_id: index }] = successes;
-      const result = `The message has offset ${offset} in partition ${index}.`;
+      const chosen = message.partition ? Number(message.partition) : null;
+      return { kind: "produce", topic, partition: chosen, key: await keys.encode(message.key), value: await values.encode(message.value), headers: message.headers };
+    },
+    done: async (/** @type {import("./attempt.js").Result} */ { message: result, details }, /** @type {Record<string, string>} */ given) => {
+      const message = messageOf(given);
+      const { offset, partition: index } = details;
       try {
         // Older versions of the key's schema encode it differently.
         const key_json = keys.chosen() && message.key;

@@ -3,7 +3,7 @@
 import { call, cluster, live } from "./api.js";
 import { json } from "./bytes.js";
 import { diff } from "./diff.js";
-import { button, copyButton, field, figures, h, heading, href, muted, notice, remember, replace, section, select } from "./dom.js";
+import { button, copyButton, field, figures, h, heading, href, muted, notice, remember, replace, section, select, toast } from "./dom.js";
 import { count, visible } from "./format.js";
 import { TYPES, register, setLevel } from "./register.js";
 import { numbers, table } from "./table.js";
@@ -54,9 +54,20 @@ export const schema = (parameters, signal) => {
   /** Versions do not change, so each is read once. @type {Map<string, Version>} */
   const known = new Map();
   let { version = "", against = "" } = parameters;
-  /** What the dialogs start with. @type {Record<string, string>} */
-  let current = {};
-  const buttons = [button("Set compatibility", () => setLevel(name, current.level)), button("New version", () => register(current), "primary")];
+  /** @type {string | undefined} */
+  let level;
+  /** It starts from the latest version, whichever one is shown. */
+  const newVersion = async () => {
+    /** @type {Version} */
+    const latest = await call("api/schema", { query: { subject: name }, signal });
+    const used = latest.references.map((one) => `${one.name}=${one.subject}:${one.version}`).join("\n");
+    const editable = latest.type === "PROTOBUF" ? latest.text : h("pre", null, indented(latest)).textContent;
+    register({ subject: name, type: latest.type, schema: editable, references: used }, latest.version, () => {
+      version = "";
+      remember({ version });
+    });
+  };
+  const buttons = [button("Set compatibility", () => setLevel(name, level)), button("New version", () => newVersion().catch((error) => toast(error.message)), "primary")];
   const actions = h("div", { class: "actions", hidden: true }, buttons);
 
   /** @param {string} number */
@@ -70,9 +81,7 @@ export const schema = (parameters, signal) => {
     const options = /** @type {number[]} */ (subject.versions).toReversed().map((number) => [String(number), String(number)]);
     const shown = await read(version || options[0][0]);
     const older = against ? await read(against) : null;
-    const used = shown.references.map((one) => `${one.name}=${one.subject}:${one.version}`).join("\n");
-    const editable = shown.type === "PROTOBUF" ? shown.text : h("pre", null, indented(shown)).textContent;
-    current = { subject: name, type: shown.type, schema: editable, references: used, level: subject.compatibility };
+    level = subject.compatibility;
     actions.hidden = false;
     const facts = [["Type", typeName(shown.type)], ["Id", String(shown.id)], ["Versions", count(options.length)]];
     replace(summary, figures(...facts, ["Compatibility", visible(subject.compatibility ?? "–")]));

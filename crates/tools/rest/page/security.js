@@ -1,9 +1,9 @@
 // ACLs, SCRAM users and quotas, and the dialogs that change them.
 
-import { call, liveTable, request, v3 } from "./api.js";
+import { call, liveTable, v3 } from "./api.js";
 import { change } from "./change.js";
 import { command } from "./command.js";
-import { badge, button, field, h, heading, input, select, tabs } from "./dom.js";
+import { badge, button, field, h, heading, input, notice, replace, select, tabs } from "./dom.js";
 import { visible } from "./format.js";
 import { numbers, table } from "./table.js";
 
@@ -73,7 +73,15 @@ const acls = (parameters, signal) => {
       { title: "Actions", class: "tight", cell: (/** @type {Fields} */ acl) => button("Remove", () => removeAcl(acl), "small", `Remove ${visible(words(acl))}`) },
     ],
   });
-  return liveTable(signal, REFRESH_MS, list, async () => (await call(v3("acls"), { signal })).data);
+  const problems = h("div");
+  /** @param {string[]} found */
+  const flag = (found) => replace(problems, found.map((text) => notice("warn", visible(text))));
+  const load = async () => {
+    const { data } = await call(v3("acls"), { signal });
+    call("api/acl-findings", { signal }).then(flag, () => {});
+    return data;
+  };
+  return [problems, liveTable(signal, REFRESH_MS, list, load)];
 };
 
 /** @type {(acl: Fields, ...action: string[]) => string} */
@@ -83,6 +91,9 @@ const aclCommand = (acl, ...action) => {
   const who = [[`--${side}-principal`, acl.principal], [`--${side}-host`, acl.host]];
   return command("acls", ...action, ...who, ["--operation", acl.operation], resource, ["--resource-pattern-type", acl.pattern_type.toLowerCase()]);
 };
+
+/** @type {(kind: string, acl: Fields) => Fields} */
+const aclRequest = (kind, acl) => ({ kind, ...Object.fromEntries(ACL_FIELDS.map((name) => [name, acl[name]])) });
 
 function addAcl() {
   /** @type {(given: Fields) => Fields} */
@@ -99,27 +110,17 @@ function addAcl() {
       field("Name", input("resource_name"), "The literal name * matches every resource. The cluster needs no name."),
     ],
     command: (/** @type {Fields} */ given) => aclCommand(acl(given), "--add"),
-    run: async (/** @type {Fields} */ given) => {
-      await request(v3("acls"), { body: acl(given) });
-      return "The ACL is added.";
-    },
+    request: (/** @type {Fields} */ given) => aclRequest("add_acl", acl(given)),
   });
 }
 
 /** @param {Fields} acl */
 function removeAcl(acl) {
-  const what = `${acl.operation} on ${acl.resource_type} ${visible(acl.resource_name)}`;
   change({
     title: "Remove an ACL",
     verb: "Remove",
-    danger: `${visible(acl.principal)} is no longer ${acl.permission === "DENY" ? "denied" : "allowed"} ${what} by this ACL.`,
     command: () => aclCommand(acl, "--remove", "--force"),
-    run: async () => {
-      // An empty parameter would match every value.
-      if (ACL_FIELDS.some((name) => !acl[name])) throw new Error("This ACL has an empty field. Remove it with an admin client.");
-      await call(v3("acls"), { method: "DELETE", query: Object.fromEntries(ACL_FIELDS.map((name) => [name, acl[name]])) });
-      return "The ACL is removed.";
-    },
+    request: () => aclRequest("remove_acl", acl),
   });
 }
 
@@ -153,11 +154,10 @@ function setPassword() {
       field("Password", password, "The command below has PASSWORD in its place."),
       choice("mechanism", "Mechanism", ["SCRAM-SHA-512", "SCRAM-SHA-256"]),
     ],
-    command: (/** @type {Fields} */ { user, mechanism }) => userCommand(user, ["--add-config", `${mechanism}=[password=PASSWORD]`]),
-    run: async (/** @type {Fields} */ given) => {
-      await call("api/users", { body: given });
-      return `The password of ${visible(given.user)} is set for ${given.mechanism}.`;
-    },
+    command: (/** @type {Fields} */ { user, mechanism }, /** @type {{mechanisms: string[]} | undefined} */ planned) =>
+      (planned?.mechanisms ?? [mechanism]).map((name) => userCommand(user, ["--add-config", `${name}=[password=PASSWORD]`])).join(" && "),
+    previewRequest: (/** @type {Fields} */ { user, mechanism }) => ({ kind: "set_password", user, mechanism }),
+    request: (/** @type {Fields} */ given) => ({ kind: "set_password", ...given }),
   });
 }
 
@@ -166,12 +166,8 @@ function deleteCredential({ user, mechanism }) {
   change({
     title: `Delete the password of ${visible(user)}`,
     verb: "Delete",
-    danger: `The user can no longer authenticate with ${mechanism}. Its ACLs and quotas stay.`,
     command: () => userCommand(user, ["--delete-config", mechanism]),
-    run: async () => {
-      await call("api/users", { body: { user, mechanism, password: null } });
-      return "The password is deleted.";
-    },
+    request: () => ({ kind: "delete_password", user, mechanism }),
   });
 }
 
@@ -217,10 +213,7 @@ function setQuota() {
       h("div", { class: "pair" }, choice("key", "Quota", QUOTA_KEYS), field("Value", input("value", { type: "number", min: 0, step: "any", required: true }))),
     ],
     command: (/** @type {Fields} */ given) => quotaCommand(quota(given)),
-    run: async (/** @type {Fields} */ given) => {
-      await call("api/quotas", { body: quota(given) });
-      return "The quota is set.";
-    },
+    request: (/** @type {Fields} */ given) => ({ kind: "set_quota", ...quota(given) }),
   });
 }
 
@@ -231,9 +224,6 @@ function removeQuota(quota) {
     title: `Remove ${quota.key} of ${entityName(quota)}`,
     verb: "Remove",
     command: () => quotaCommand(removed),
-    run: async () => {
-      await call("api/quotas", { body: removed });
-      return "The quota is removed.";
-    },
+    request: () => ({ kind: "set_quota", ...removed }),
   });
 }

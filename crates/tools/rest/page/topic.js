@@ -1,6 +1,6 @@
 // One topic: messages, partitions, configuration and groups, and the dialogs that change it.
 
-import { call, live, v3 } from "./api.js";
+import { call, live } from "./api.js";
 import { change } from "./change.js";
 import { command, onlyTopic } from "./command.js";
 import { configs } from "./configs.js";
@@ -76,12 +76,9 @@ function addPartitions(name, now) {
   change({
     title: `Add partitions to ${name}`,
     verb: "Add",
-    fields: field("Total partitions", total, `It has ${count(now)}. Keys will map to different partitions. This cannot be undone.`),
+    fields: field("Total partitions", total),
     command: ({ total }) => command("topics", "--alter", onlyTopic(name), ["--partitions", Number(total)]),
-    run: async ({ total }) => {
-      await call(v3("topics", name), { method: "PATCH", body: { partitions_count: Number(total) } });
-      return `Topic ${name} has ${total} partitions.`;
-    },
+    request: ({ total }) => ({ kind: "add_partitions", topic: name, total: Number(total) }),
   });
 }
 
@@ -89,13 +86,9 @@ function remove(name) {
   change({
     title: `Delete ${name}`,
     verb: "Delete",
-    danger: "All messages of the topic are permanently deleted.",
     confirm: name,
     command: () => command("topics", "--delete", onlyTopic(name)),
-    run: async () => {
-      await call(v3("topics", name), { method: "DELETE" });
-      location.hash = href("topics");
-      return `Topic ${name} is deleted.`;
-    },
+    request: () => ({ kind: "delete_topic", topic: name }),
+    done: () => location.assign(href("topics")),
   });
 }

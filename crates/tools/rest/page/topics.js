@@ -1,6 +1,6 @@
 // All topics, and the dialog that creates one.
 
-import { call, liveTable, v3 } from "./api.js";
+import { call, liveTable } from "./api.js";
 import { change } from "./change.js";
 import { command } from "./command.js";
 import { badge, button, field, h, heading, href, input, muted, remember, topicLink } from "./dom.js";
@@ -77,11 +77,11 @@ function create() {
       const counts = [["--partitions", whole(given.partitions)], ["--replication-factor", whole(given.replicas)]];
       return command("topics", "--create", ["--topic", given.name], ...counts, ...lines(given.configs).map((line) => ["--config", line]));
     },
-    run: async (given) => {
-      const counts = { partitions_count: whole(given.partitions), replication_factor: whole(given.replicas) };
-      await call(v3("topics"), { body: { topic_name: given.name, ...counts, configs: lines(given.configs).map(config) } });
-      location.hash = href("topic", { name: given.name });
-      return `Topic ${given.name} is created.`;
+    hasPreview: false,
+    request: (given) => {
+      const counts = { partitions: whole(given.partitions), replicas: whole(given.replicas) };
+      return { kind: "create_topic", topic: given.name, ...counts, configs: lines(given.configs).map(config) };
     },
+    done: (_, given) => location.assign(href("topic", { name: given.name })),
   });
 }

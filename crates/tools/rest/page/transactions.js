@@ -48,11 +48,7 @@ function abort(id) {
   change({
     title: `Abort the transaction of ${visible(id)}`,
     verb: "Abort",
-    danger: "Whichever transaction is open under this id is aborted, and its producer is fenced: it must be restarted.",
     command: () => command("transactions", "force-terminate", ["--transactional-id", id]),
-    run: async () => {
-      await call("api/transactions/abort", { body: { id } });
-      return "The producer is fenced, and its transaction is aborted.";
-    },
+    request: () => ({ kind: "abort_transaction", transactional_id: id }),
   });
 }

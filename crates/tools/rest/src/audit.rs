@@ -20,27 +20,28 @@ use crate::limits::AUDITED_BODY_BYTES_MAX;
 use crate::proxy::Proxy;
 
 /// The routes that change nothing, or only write records, although their method is not GET. Any other such route is recorded.
-const NOT_ADMINISTRATIVE: [&str; 9] = [
+const NOT_ADMINISTRATIVE: [&str; 8] = [
     "/v3/clusters/{cluster}/topics/{topic}/records",
     "/v3/clusters/{cluster}/topics/{topic}/records:batch",
+    "/api/change/cancel",
+    "/api/change/preview",
     "/api/download",
     "/api/messages",
-    "/api/records/copy",
     "/api/records/encode",
     "/api/records/spread",
-    "/api/schema/check",
-    "/api/topic/preview",
 ];
 
 /// The members of a body that identify what is changed. Values, passwords and schemas are never among them.
-const IDENTIFYING_MEMBERS: [&str; 19] = [
+const IDENTIFYING_MEMBERS: [&str; 22] = [
     "broker",
+    "change",
     "configs",
     "data",
     "entity",
     "group",
     "host",
     "job",
+    "kind",
     "name",
     "operation",
     "partition",
@@ -52,6 +53,7 @@ const IDENTIFYING_MEMBERS: [&str; 19] = [
     "subject",
     "topic",
     "topic_name",
+    "transactional_id",
     "user",
 ];
 
@@ -84,7 +86,7 @@ fn retain_identifying(value: &mut Value) {
 /// What a response's status does not show. A handler puts it into the response's extensions.
 #[derive(Clone)]
 pub(crate) enum Reported {
-    /// The request has only validated a change, and is not recorded.
+    /// The request has made no administrative change, and is not recorded.
     Validation,
     /// The first of the errors that the body lists.
     Error { status: u16, message: String, is_partial: bool },

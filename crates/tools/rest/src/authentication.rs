@@ -15,6 +15,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use dohle_auth::HttpCredentials;
 use dohle_client::{ClientConfig, ClientError, Cluster, Connection, Security, Stream};
 use dohle_protocol::ErrorCode;
 use dohle_service::clock;
@@ -28,7 +29,7 @@ use crate::config::{AuthenticationConfig, ClientSettings, Propagation, RestConfi
 use crate::error::RestError;
 use crate::limits::{FURTHER_ROUTE_TIMEOUT, NEW_SESSIONS_MAX, SESSION_IDLE_MAX, SESSIONS_MAX};
 use crate::user::{User, Validity};
-pub(crate) use proof::Proof;
+pub(crate) use proof::{Proof, UserMechanisms};
 use recent::Recent;
 pub(crate) use route::Route;
 use route::routes_for;
@@ -36,6 +37,7 @@ use route::routes_for;
 pub(crate) struct Authenticator {
     pub(crate) config: Arc<AuthenticationConfig>,
     settings: ClientSettings,
+    user_mechanisms: Option<UserMechanisms>,
     main: Route,
     routes: Vec<Route>,
     /// Only what the cluster has accepted: wrong passwords push nobody out.
@@ -91,6 +93,7 @@ impl Authenticator {
                 bootstrap_servers: server.clients.connection.bootstrap_servers.clone(),
             },
             routes: server.routes.clone(),
+            user_mechanisms: server.user_mechanisms.clone(),
             config,
             settings: server.clients.clone(),
             accepted: Mutex::new(Recent::new(SESSIONS_MAX)),
@@ -170,7 +173,11 @@ impl Authenticator {
         known_id: Option<&str>,
     ) -> Result<Option<Accepted>, AuthenticationError> {
         let (ends_s, mut reasons) = (proof.ends_s(), Vec::new());
-        for attempt in proof.attempts(&route.config).await.map_err(AuthenticationError::Refused)? {
+        for attempt in proof
+            .attempts(&route.config, self.user_mechanisms.as_ref())
+            .await
+            .map_err(AuthenticationError::Refused)?
+        {
             let id = format!("{number} {}", attempt.id);
             if known_id.is_some_and(|known| known != id) {
                 continue;
@@ -222,6 +229,11 @@ impl Authenticator {
 
     pub(crate) fn users(&self) -> Vec<Arc<User>> {
         self.users.lock().values().filter_map(Weak::upgrade).collect()
+    }
+
+    pub(crate) fn forget_passwords(&self, name: &str) {
+        let is_of_user = |proof: &Proof| matches!(proof, Proof::Header(HttpCredentials::Basic { user, .. }) if user == name);
+        self.accepted.lock().remove_if(is_of_user);
     }
 
     /// A user's connections close with its last login, request and instance.

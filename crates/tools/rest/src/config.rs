@@ -41,6 +41,7 @@ pub struct RestConfig {
     pub(crate) authentication: Option<Arc<AuthenticationConfig>>,
     /// All listeners of the cluster at which credentials are tried, if there are several.
     pub(crate) routes: Vec<crate::authentication::Route>,
+    pub(crate) user_mechanisms: Option<crate::authentication::UserMechanisms>,
     /// If it is set, the listeners serve the console instead of the endpoints.
     pub(crate) console: Option<Hosts>,
     /// Only a console can be.
@@ -120,6 +121,7 @@ impl RestConfig {
             registry: left.registry(client, authentication.is_some())?,
             authentication,
             routes: Vec::new(),
+            user_mechanisms: None,
             audit: Arc::default(),
             interface: if console_names.is_some() {
                 Interface::Console
@@ -153,6 +155,10 @@ impl RestConfig {
             ));
         }
         config.clients.checks_permissions = config.console.is_some();
+        if config.console.is_some() {
+            // A message from a page that is still open must not bring a deleted topic back.
+            config.clients.producer.set("allow.auto.create.topics", "false");
+        }
         config.notes.extend(config.open_console_note().or_else(|| config.plain_text_note()));
         config.notes.append(&mut config.clients.notes);
         let unknown: Vec<&str> = left.0.keys().collect();
@@ -174,6 +180,11 @@ impl RestConfig {
                 .map(|config| crate::authentication::Route { config, bootstrap_servers }),
         );
         Ok(())
+    }
+
+    /// `lookup` names the SASL mechanisms for which a user has a password. They are tried first.
+    pub fn set_user_mechanisms(&mut self, lookup: impl Fn(&str) -> Vec<&'static str> + Send + Sync + 'static) {
+        self.user_mechanisms = Some(crate::authentication::UserMechanisms(Arc::new(lookup)));
     }
 
     /// The TLS configurations of its `https://` listeners.

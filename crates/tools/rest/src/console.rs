@@ -1,7 +1,7 @@
 //! The routes of the web console: its page, and the endpoints that it needs beyond API version 3.
 //!
 //! The page is the folder `page` of this crate. Its routes below `/api` are for it alone, and change with it. Only sessions
-//! are stored between requests, so a console that nobody looks at does no work.
+//! and the results of the latest changes are stored between requests, so a console that nobody looks at does no work.
 
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ use crate::proxy::Proxy;
 use crate::response::json;
 
 mod balancer;
+mod change;
 mod cluster;
 mod decoding;
 mod diagnosis;
@@ -35,7 +36,6 @@ mod preview;
 mod records;
 mod replication;
 mod scan;
-mod schema_changes;
 mod schemas;
 mod search;
 mod security;
@@ -48,19 +48,20 @@ mod transactions;
 mod uploads;
 mod validation;
 
+pub(crate) use change::Attempts;
 pub(crate) use group_list::GroupListings;
 pub(crate) use guard::Hosts;
 
-/// `v3`: the routes of version 3, by which the page reads configurations and changes topics.
+/// `v3`: the routes of version 3, by which the page reads configurations and ACLs.
 pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
     let own = Router::new()
         .route("/api/cluster", get(boxed(cluster::brokers)))
         .route("/api/health", get(boxed(cluster::health)))
         .route("/api/quorum", get(boxed(cluster::quorum)))
         .route("/api/balancer", get(boxed(balancer::get)))
-        .route("/api/balancer/plan", get(boxed(balancer::plan)))
-        .route("/api/balancer/start", post(boxed(balancer::start)))
-        .route("/api/balancer/end", post(boxed(balancer::end)))
+        .route("/api/change/preview", post(boxed(change::preview)))
+        .route("/api/change/apply", post(boxed(change::apply)))
+        .route("/api/change/cancel", post(boxed(change::cancel)))
         .route("/api/disks", get(boxed(cluster::disks)))
         .route("/api/status", get(boxed(status::get)))
         .route("/api/stalls", get(boxed(diagnosis::stalls)))
@@ -68,35 +69,27 @@ pub(crate) fn router(proxy: &Arc<Proxy>, v3: Router<Arc<Proxy>>) -> Router {
         .route("/api/topics", get(boxed(topics::list)))
         .route("/api/sizes", get(boxed(topics::sizes)))
         .route("/api/topic", get(boxed(topics::get)))
-        .route("/api/topic/preview", post(boxed(topics::preview)))
         .route("/api/topic/validation", get(boxed(validation::get)))
         .route("/api/topic/schemas", get(boxed(topic_schemas::encodings)))
         .route("/api/records/encode", post(boxed(topic_schemas::encode)))
-        .route("/api/records/copy", post(boxed(records::copy)))
         .route("/api/records/spread", post(boxed(records::spread)))
-        .route("/api/records/delete", post(boxed(records::delete)))
         .route("/api/headers", get(boxed(messages::headers)))
         .route("/api/messages", post(boxed(messages::find)))
         .route("/api/groups", get(boxed(group_list::get)))
-        .route("/api/group", get(boxed(groups::get)).delete(boxed(groups::delete)))
-        .route("/api/group/reset", post(boxed(groups::reset)))
+        .route("/api/group", get(boxed(groups::get)))
+        .route("/api/group/resets", get(boxed(change::list_resets)))
         .route("/api/group/history", get(boxed(history::get)))
-        .route("/api/group/move", post(boxed(groups::move_in_partition)))
         .route("/api/schemas", get(boxed(schemas::list)))
         .route("/api/subject", get(boxed(schemas::subject)))
-        .route("/api/schema", get(boxed(schemas::version)).post(boxed(schema_changes::register)))
+        .route("/api/schema", get(boxed(schemas::version)))
         .route("/api/schema/of", get(boxed(topic_schemas::of_record)))
-        .route("/api/schema/check", post(boxed(schema_changes::check)))
-        .route(
-            "/api/compatibility",
-            get(boxed(schemas::default_level)).post(boxed(schema_changes::set_level)),
-        )
+        .route("/api/compatibility", get(boxed(schemas::default_level)))
         .route("/api/identity", get(boxed(security::identity)))
-        .route("/api/users", get(boxed(security::users)).post(boxed(security::alter_user)))
-        .route("/api/quotas", get(boxed(security::quotas)).post(boxed(security::alter_quota)))
+        .route("/api/acl-findings", get(boxed(change::acl_findings)))
+        .route("/api/users", get(boxed(security::users)))
+        .route("/api/quotas", get(boxed(security::quotas)))
         .route("/api/mirrors", get(boxed(mirrors::list)))
         .route("/api/transactions", get(boxed(transactions::list)))
-        .route("/api/transactions/abort", post(boxed(transactions::abort)))
         .route("/api/traffic", get(boxed(traffic::get)))
         .route("/api/uploads", get(boxed(uploads::get)))
         .layer(middleware::from_fn(gzip::compress));

@@ -153,6 +153,29 @@ pub const REJOINS_MAX: u32 = 2;
 /// Partitions that are offline or lack a replica, and that the console's first page names; it counts all.
 pub const CONSOLE_PROBLEMS_MAX: usize = 100;
 
+/// How long the console works on the preview of a change.
+pub(crate) const CONSOLE_PLAN_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// How long a preview waits for a part that it can do without, such as the groups of a topic.
+pub(crate) const CONSOLE_AFFECTED_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The producers that a preview names.
+pub(crate) const CONSOLE_AFFECTED_NAMED_MAX: usize = 5;
+
+/// A preview names the producers that have written within this time.
+pub(crate) const CONSOLE_ACTIVE_PRODUCER_MS: i64 = 300_000;
+
+/// The topics whose messages the preview of a broker's retention counts.
+pub(crate) const CONSOLE_PREVIEWED_TOPICS_MAX: usize = 200;
+
+/// The attempts to apply a change whose results the console remembers.
+pub(crate) const CONSOLE_ATTEMPTS_MAX: usize = 1000;
+
+pub(crate) const CONSOLE_ATTEMPT_ID_BYTES_MAX: usize = 64;
+
+/// How long the console waits for the record of a share group that it is to skip.
+pub(crate) const CONSOLE_SHARE_FETCH_WAIT_MS: i32 = 3000;
+
 /// The moves that the console lists in a dry run.
 pub(crate) const CONSOLE_PLANNED_MOVES_MAX: usize = 1000;
 

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::authentication::Authenticator;
 use crate::byte_budget::ByteBudget;
 use crate::config::RestConfig;
-use crate::console::GroupListings;
+use crate::console::{Attempts, GroupListings};
 use crate::error::RestError;
 use crate::instances::Instances;
 use crate::limits::{
@@ -28,6 +28,7 @@ pub(crate) struct Proxy {
     pub(crate) instances: Instances,
     pub(crate) metrics: Metrics,
     pub(crate) group_listings: GroupListings,
+    pub(crate) attempts: Attempts,
     reads: Arc<Semaphore>,
     scans: Arc<Semaphore>,
     streams: Arc<Semaphore>,
@@ -54,6 +55,7 @@ impl Proxy {
             instances: Instances::new(&config),
             metrics: Metrics::new(),
             group_listings: GroupListings::default(),
+            attempts: Attempts::default(),
             reads: Arc::new(Semaphore::new(READS_IN_FLIGHT_MAX)),
             scans: Arc::new(Semaphore::new(CONSOLE_SCANS_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
@@ -85,6 +87,13 @@ impl Proxy {
     pub(crate) fn begin_stream(&self) -> Result<tokio::sync::OwnedSemaphorePermit, RestError> {
         let permit = self.streams.clone().try_acquire_owned();
         permit.map_err(|_| RestError::too_many("Too many streams of records are open."))
+    }
+
+    /// Makes the user's next request prove its password to the cluster again.
+    pub(crate) fn forget_passwords(&self, user: &str) {
+        if let Access::Authenticator(authenticator) = &self.access {
+            authenticator.forget_passwords(user);
+        }
     }
 
     /// Closes all instances, and delivers what is on its way.

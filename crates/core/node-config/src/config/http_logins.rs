@@ -52,6 +52,14 @@ impl Route<'_> {
 }
 
 impl NodeConfig {
+    /// Whether the `PlainLoginModule` of any listener has this user.
+    pub fn has_plain_password(&self, user: &str) -> bool {
+        let listeners = self.listeners.clients.iter().chain(&self.listeners.controllers);
+        listeners
+            .filter_map(|listener| listener.security.sasl.as_ref())
+            .any(|rules| rules.passwords.contains_key(user))
+    }
+
     /// The HTTP servers have no certificate, so they cannot connect to such a listener.
     pub(super) fn needs_certificate(&self, listener: &Listener) -> bool {
         let asks = of_listener(&self.values, &listener.name, listener.protocol, CLIENT_AUTH);

@@ -52,6 +52,13 @@ pub(super) fn describe(broker: &BrokerState, ctx: &RequestContext, request: Secu
         protected_topics: request.topics.into_iter().filter(is_shown).collect(),
         ..SecurityState::default()
     };
+    if state.may_on_cluster(Operation::Alter) {
+        state.plain_users = request
+            .users
+            .into_iter()
+            .filter(|user| broker.config.has_plain_password(user))
+            .collect();
+    }
     if request.with_broker && state.may_on_cluster(Operation::DescribeConfigs) {
         add_broker(broker, &mut state);
     }
@@ -69,7 +76,7 @@ fn add_broker(broker: &BrokerState, state: &mut SecurityState) {
     }
     let has_credential = |user: &str, mechanism| image.scram_credential(user, mechanism).is_some();
     let super_user = |user: String| TokenSuperUser {
-        has_password: rules.iter().any(|rules| rules.passwords.contains_key(&user))
+        has_password: config.has_plain_password(&user)
             || has_credential(&user, ScramMechanism::Sha256)
             || has_credential(&user, ScramMechanism::Sha512),
         principal: format!("User:{user}"),

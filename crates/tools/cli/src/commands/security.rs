@@ -1,7 +1,7 @@
 //! `dohle security report`: reports who can access each listener, which ACLs never match, and which certificates expire soon.
 //!
-//! `collect` asks the cluster for its settings and ACLs, and `probe` comes to each listener as a stranger. `listeners` and `acls` judge
-//! what they have found, and `report` prints it.
+//! `collect` asks the cluster for its settings and ACLs, and `probe` comes to each listener as a stranger. `listeners` and
+//! `dohle_diagnosis::access` check what they have found, and `report` prints it.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -16,7 +16,6 @@ use crate::connect::{block_on, properties_of};
 use crate::listing::Format;
 use crate::output::stdout;
 
-mod acls;
 mod collect;
 mod listeners;
 mod node;

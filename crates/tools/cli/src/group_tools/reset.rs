@@ -1,15 +1,15 @@
 //! `--reset-offsets`: plans new offsets for groups without members, shows them, and commits them if asked to.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 
 use anyhow::Context;
 use dohle_client::admin::group_offsets::GroupOffsets;
-use dohle_client::admin::offsets::at;
-use dohle_client::config::IsolationLevel;
 use dohle_client::consumer::OffsetAndMetadata;
 use dohle_client::{Admin, TopicPartition};
+use dohle_diagnosis::reset_plan::{self, ResetError};
+pub(crate) use dohle_diagnosis::reset_plan::{Offsets, Target};
 use dohle_service::clock;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
@@ -22,8 +22,6 @@ use crate::input_file::read_text;
 use crate::limits::COMMITS_AT_ONCE;
 use crate::listing::{Listing, row};
 use crate::time_text::{parse_duration_ms, parse_time_ms, time_help};
-
-pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
 pub(crate) const COLUMNS: [Column; 4] = [("GROUP", 15), ("TOPIC", 15), ("PARTITION", 10), ("NEW-OFFSET", 0)];
 
@@ -121,44 +119,29 @@ pub(crate) struct Candidate {
     pub(crate) input_topics: Option<BTreeSet<String>>,
 }
 
-/// Where the offsets are to go.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Target {
-    Earliest,
-    Latest,
-    Current,
-    Offset(i64),
-    ShiftBy(i64),
-    /// The first record at or after this time.
-    Time(i64),
-    File(Plan),
-}
-
-impl Target {
-    fn of(args: &ResetArgs, only_group: Option<&str>, now_ms: i64) -> anyhow::Result<Target> {
-        if let Some(offset) = args.to_offset {
-            return Ok(Target::Offset(offset));
-        }
-        if let Some(by) = args.shift_by {
-            return Ok(Target::ShiftBy(by));
-        }
-        if let Some(text) = &args.to_datetime {
-            return Ok(Target::Time(parse_time_ms(text)?));
-        }
-        if let Some(text) = &args.by_duration {
-            return Ok(Target::Time(now_ms.saturating_sub(parse_duration_ms(text)?)));
-        }
-        if let Some(file) = &args.from_file {
-            return Ok(Target::File(parse_plan(&read_text(file)?, only_group)?));
-        }
-        Ok(if args.to_earliest {
-            Target::Earliest
-        } else if args.to_latest {
-            Target::Latest
-        } else {
-            Target::Current
-        })
+fn target_of(args: &ResetArgs, only_group: Option<&str>, now_ms: i64) -> anyhow::Result<Target> {
+    if let Some(offset) = args.to_offset {
+        return Ok(Target::Offset(offset));
     }
+    if let Some(by) = args.shift_by {
+        return Ok(Target::ShiftBy(by));
+    }
+    if let Some(text) = &args.to_datetime {
+        return Ok(Target::Time(parse_time_ms(text)?));
+    }
+    if let Some(text) = &args.by_duration {
+        return Ok(Target::Time(now_ms.saturating_sub(parse_duration_ms(text)?)));
+    }
+    if let Some(file) = &args.from_file {
+        return Ok(Target::File(parse_plan(&read_text(file)?, only_group)?));
+    }
+    Ok(if args.to_earliest {
+        Target::Earliest
+    } else if args.to_latest {
+        Target::Latest
+    } else {
+        Target::Current
+    })
 }
 
 /// Plans the new offsets of those groups that have no members, and commits them with `--execute`. `topics` are as the user gave them;
@@ -172,7 +155,7 @@ pub(crate) async fn reset_committed(
     out: &mut impl Write,
 ) -> anyhow::Result<Plan> {
     let ids: Vec<String> = groups.iter().map(|group| group.id.clone()).collect();
-    let target = Target::of(args, only_group(action), clock::now_ms())?;
+    let target = target_of(args, only_group(action), clock::now_ms())?;
     if let Target::File(plan) = &target {
         let others: Vec<String> = plan.keys().filter(|id| !ids.contains(id)).map(|id| format!("{id:?}")).collect();
         if !others.is_empty() {
@@ -258,91 +241,23 @@ pub(crate) async fn new_offsets(
     committed: &GroupOffsets,
     out: &mut impl Write,
 ) -> anyhow::Result<Offsets> {
-    let requested: Offsets = match target {
-        Target::Earliest => return found(admin, scope, at::EARLIEST).await,
-        Target::Latest => return found(admin, scope, at::LATEST).await,
-        Target::Time(time_ms) => return at_time(admin, scope, *time_ms, out).await,
-        Target::Current => {
-            let (with, without): (BTreeSet<_>, BTreeSet<_>) = scope.iter().cloned().partition(|tp| committed.contains_key(tp));
-            let mut offsets = found(admin, &without, at::LATEST).await?;
-            offsets.extend(with.into_iter().map(|tp| {
-                let offset = committed[&tp].offset;
-                (tp, offset)
-            }));
-            return Ok(offsets);
-        }
-        Target::Offset(offset) => scope.iter().map(|tp| (tp.clone(), *offset)).collect(),
-        Target::ShiftBy(by) => shifted(scope, committed, *by)?,
-        Target::File(plan) => plan.get(group).cloned().unwrap_or_default(),
+    let planned = match reset_plan::new_offsets(admin, group, target, scope, committed).await {
+        Ok(planned) => planned,
+        Err(ResetError::Request(error)) => return Err(error.into()),
+        Err(ResetError::Listing(tp, error)) => return Err(error).with_context(|| format!("failed to list the offsets of {tp}")),
+        Err(error @ ResetError::NotCommitted(_)) => return usage(error.to_string()),
     };
-    let starts = found(admin, scope, at::EARLIEST).await?;
-    let ends = found(admin, scope, at::LATEST).await?;
-    let mut offsets = Offsets::new();
-    for (tp, offset) in requested {
-        let (within, warning) = into_range(&tp, offset, starts[&tp], ends[&tp]);
-        if let Some(warning) = warning {
-            eprintln!("WARN {warning}");
-        }
-        offsets.insert(tp, within);
-    }
-    Ok(offsets)
-}
-
-/// One offset per partition; the first that cannot be told is the error.
-async fn found(admin: &Admin, scope: &BTreeSet<TopicPartition>, time: i64) -> anyhow::Result<Offsets> {
-    let wanted = scope.iter().map(|tp| (tp.clone(), time)).collect();
-    let mut offsets = Offsets::new();
-    for (tp, result) in admin.list_offsets(&wanted, IsolationLevel::ReadUncommitted).await? {
-        let result = result.with_context(|| format!("failed to list the offsets of {tp}"))?;
-        offsets.insert(tp, result.offset);
-    }
-    Ok(offsets)
-}
-
-async fn at_time(admin: &Admin, scope: &BTreeSet<TopicPartition>, time_ms: i64, out: &mut impl Write) -> anyhow::Result<Offsets> {
-    let mut offsets = found(admin, scope, time_ms.max(0)).await?;
-    let late: BTreeSet<TopicPartition> = offsets
-        .iter()
-        .filter(|(_, offset)| **offset < 0)
-        .map(|(tp, _)| tp.clone())
-        .collect();
-    for tp in &late {
+    for tp in &planned.without_later_record {
         writeln!(
             out,
             "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.",
             tp.partition, tp.topic
         )?;
     }
-    offsets.extend(found(admin, &late, at::LATEST).await?);
-    Ok(offsets)
-}
-
-fn shifted(scope: &BTreeSet<TopicPartition>, committed: &GroupOffsets, by: i64) -> anyhow::Result<Offsets> {
-    let mut offsets = Offsets::new();
-    for tp in scope {
-        let Some(current) = committed.get(tp) else {
-            return usage(format!(
-                "Cannot shift offset for partition {tp} since there is no current committed offset"
-            ));
-        };
-        offsets.insert(tp.clone(), current.offset.saturating_add(by));
+    for warning in &planned.warnings {
+        eprintln!("WARN {warning}");
     }
-    Ok(offsets)
-}
-
-/// The offset, moved into the log if it lies outside, and what to say about that.
-fn into_range(tp: &TopicPartition, offset: i64, start: i64, end: i64) -> (i64, Option<String>) {
-    let moved = |bound: i64, relation: &str| {
-        let warning = format!("New offset ({offset}) is {relation} offset for topic partition {tp}. Value will be set to {bound}");
-        (bound, Some(warning))
-    };
-    if offset > end {
-        moved(end, "higher than latest")
-    } else if offset < start {
-        moved(start, "lower than earliest")
-    } else {
-        (offset, None)
-    }
+    Ok(planned.offsets)
 }
 
 fn write_resets(out: &mut impl Write, plan: &Plan, columns: &[Column; 4]) -> std::io::Result<()> {
@@ -374,7 +289,7 @@ mod tests {
 
     fn target(arguments: &str) -> anyhow::Result<Target> {
         let line = ["tool"].into_iter().chain(arguments.split_whitespace());
-        Target::of(&Flags::try_parse_from(line).unwrap().reset, Some("g"), 100_000)
+        target_of(&Flags::try_parse_from(line).unwrap().reset, Some("g"), 100_000)
     }
 
     #[test]
@@ -402,39 +317,6 @@ mod tests {
         let expected = Plan::from([("g".to_owned(), Offsets::from([(tp(0), 4)]))]);
         let read = target(&format!("--from-file {}", file.path().display())).unwrap();
         assert_eq!(read, Target::File(expected));
-    }
-
-    #[test]
-    fn only_what_is_committed_can_be_shifted() {
-        let committed = GroupOffsets::from([(tp(0), OffsetAndMetadata::new(7))]);
-        let shift = |partitions: &[i32], by| {
-            let scope = partitions.iter().map(|&partition| tp(partition)).collect();
-            shifted(&scope, &committed, by).map_err(|error| error.to_string())
-        };
-        assert_eq!(shift(&[0], -2), Ok(Offsets::from([(tp(0), 5)])));
-        assert_eq!(shift(&[0], i64::MAX), Ok(Offsets::from([(tp(0), i64::MAX)])));
-        assert_eq!(
-            shift(&[0, 1], 1),
-            Err("Cannot shift offset for partition t-1 since there is no current committed offset".into())
-        );
-    }
-
-    #[test]
-    fn offsets_outside_the_log_are_moved_into_it() {
-        assert_eq!(into_range(&tp(0), 5, 5, 10), (5, None));
-        assert_eq!(into_range(&tp(0), 10, 5, 10), (10, None));
-        let (offset, warning) = into_range(&tp(0), 100, 5, 10);
-        assert_eq!(offset, 10);
-        assert_eq!(
-            warning.unwrap(),
-            "New offset (100) is higher than latest offset for topic partition t-0. Value will be set to 10"
-        );
-        let (offset, warning) = into_range(&tp(0), -1, 5, 10);
-        assert_eq!(offset, 5);
-        assert_eq!(
-            warning.unwrap(),
-            "New offset (-1) is lower than earliest offset for topic partition t-0. Value will be set to 5"
-        );
     }
 
     #[test]

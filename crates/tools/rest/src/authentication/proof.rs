@@ -36,6 +36,18 @@ pub(crate) enum Proof {
     },
 }
 
+/// From a user to the names of the mechanisms for which it has a password. Only a server in a node's process can know them.
+#[derive(Clone)]
+pub(crate) struct UserMechanisms(pub(crate) Arc<MechanismLookup>);
+
+type MechanismLookup = dyn Fn(&str) -> Vec<&'static str> + Send + Sync;
+
+impl std::fmt::Debug for UserMechanisms {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("UserMechanisms")
+    }
+}
+
 /// One way to the cluster.
 pub(super) struct Attempt {
     /// Of the user, if the cluster lets it in.
@@ -45,7 +57,7 @@ pub(super) struct Attempt {
 
 impl Proof {
     /// In the order in which they are made, or why there is none.
-    pub(super) async fn attempts(&self, config: &AuthenticationConfig) -> Result<Vec<Attempt>, String> {
+    pub(super) async fn attempts(&self, config: &AuthenticationConfig, known: Option<&UserMechanisms>) -> Result<Vec<Attempt>, String> {
         let by_sasl = |id, credentials| Attempt {
             id,
             security: Security {
@@ -55,10 +67,12 @@ impl Proof {
         };
         match (self, &config.user_claim, &config.certificates) {
             (Proof::Header(HttpCredentials::Basic { user, password }), ..) if !config.password_mechanisms.is_empty() => {
-                let candidates = config
-                    .password_mechanisms
-                    .iter()
-                    .map(|mechanism| ClientLogin::new(*mechanism, user, password));
+                // The user's own mechanisms come first, so that a right password leaves no failure in the audit log. A wrong one still
+                // tries all, and so takes as long for any user.
+                let own = known.map(|known| (known.0)(user)).unwrap_or_default();
+                let mut mechanisms = config.password_mechanisms.clone();
+                mechanisms.sort_by_key(|mechanism| !own.contains(&mechanism.name()));
+                let candidates = mechanisms.into_iter().map(|mechanism| ClientLogin::new(mechanism, user, password));
                 Ok(candidates
                     .map(|credentials| by_sasl(format!("{} {user}", credentials.mechanism), Arc::new(credentials)))
                     .collect())

@@ -38,6 +38,10 @@ impl<K: Clone + Eq + Hash, V: Clone> Recent<K, V> {
         self.entries.remove(key);
     }
 
+    pub(super) fn remove_if(&mut self, is_removed: impl Fn(&K) -> bool) {
+        self.entries.retain(|key, _| !is_removed(key));
+    }
+
     pub(super) fn remove_idle(&mut self, idle_max: Duration, now: Instant) {
         self.entries.retain(|_, (_, used)| now < *used + idle_max);
     }

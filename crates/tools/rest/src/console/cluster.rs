@@ -35,6 +35,7 @@ pub(super) async fn brokers(caller: Caller) -> RestResult {
         "brokers": brokers.collect::<Value>(),
         "registry": caller.proxy.registry_for(&caller).map(|registry| registry.urls()),
         "user": caller.user_name(),
+        "is_restricted": admin.is_restricted(),
         "is_read_only": caller.proxy.config.is_read_only,
         "tools_need_settings": security.tls.is_some() || security.login.is_some(),
     })))

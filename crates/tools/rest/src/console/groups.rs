@@ -1,31 +1,28 @@
-//! Console endpoints for one group of any type: describe, delete, and reset offsets.
+//! Console endpoint that describes one group of any type.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use dohle_client::admin::any_groups::GroupType;
 use dohle_client::admin::group_offsets::GroupOffsets;
 use dohle_client::admin::offsets::at;
 use dohle_client::cluster::Topics;
 use dohle_client::config::IsolationLevel::ReadUncommitted;
-use dohle_client::consumer::OffsetAndMetadata;
-use dohle_client::{Admin, ConsumerConfig, TopicPartition};
+use dohle_client::{Admin, TopicPartition};
 use dohle_service::clock::now_ms;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::topics::{self, offsets, with_leader};
-use crate::body::RequestBody;
+use super::topics::offsets;
 use crate::caller::Caller;
 use crate::error::RestError;
 use crate::groups::{describe, progress, readers};
 use crate::limits::CONSOLE_PROBE_TIMEOUT;
-use crate::response::{Parameters, RestResult, json, no_content};
+use crate::response::{Parameters, RestResult, json};
 
 /// Names of groups stand in the query: a browser takes `..` out of a path.
 #[derive(Deserialize)]
 pub(super) struct Named {
-    group: String,
+    pub(super) group: String,
 }
 
 pub(super) async fn get(caller: Caller, Parameters(Named { group }): Parameters<Named>) -> RestResult {
@@ -66,104 +63,6 @@ pub(super) async fn get(caller: Caller, Parameters(Named { group }): Parameters<
         "why_only_near": dohle_diagnosis::poison::why_only_near(described.group_type),
         "type": described.group_type.name(), "members": members.collect::<Value>(), "partitions": partitions.collect::<Value>(),
     })))
-}
-
-pub(super) async fn delete(caller: Caller, Parameters(Named { group }): Parameters<Named>) -> RestResult {
-    let admin = caller.clients().admin().await?;
-    must_be_empty(&admin, &group).await?;
-    let mut deleted = admin.delete_groups(std::slice::from_ref(&group)).await?;
-    deleted.remove(&group).ok_or_else(RestError::no_group)??;
-    Ok(no_content())
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Reset {
-    group: String,
-    topic: String,
-    /// Milliseconds since 1970, -1 for the end, or -2 for the start.
-    time: i64,
-}
-
-/// All partitions of the topic, or none.
-pub(super) async fn reset(caller: Caller, body: RequestBody) -> RestResult {
-    let reset: Reset = body.parse()?;
-    if reset.time < at::EARLIEST {
-        return Err(RestError::unprocessable("time must be milliseconds since 1970, -1 or -2"));
-    }
-    let admin = caller.clients().admin().await?;
-    let group_type = must_be_empty(&admin, &reset.group).await?;
-    let topic = topics::describe(&admin, &reset.topic).await?;
-    let led = with_leader(&topic);
-    let mut found = offsets(&admin, &led, at::LATEST, ReadUncommitted).await?;
-    if found.len() < topic.partitions.len() {
-        return Err(RestError::unavailable(
-            "Some partitions of the topic have no leader. Nothing was changed.",
-        ));
-    }
-    let at_time = crate::offsets::offsets_at(&admin, &led.iter().map(|tp| (tp.clone(), reset.time)).collect()).await?;
-    found.extend(at_time.into_iter().filter(|(_, offset)| *offset >= 0));
-    set_offsets(&caller, &admin, reset.group, group_type, found).await
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Move {
-    group: String,
-    topic: String,
-    partition: i32,
-    offset: i64,
-}
-
-/// An offset outside the log is refused: the consumer would go wherever `auto.offset.reset` says.
-pub(super) async fn move_in_partition(caller: Caller, body: RequestBody) -> RestResult {
-    let wanted: Move = body.parse()?;
-    let admin = caller.clients().admin().await?;
-    let group_type = must_be_empty(&admin, &wanted.group).await?;
-    let topic = topics::describe(&admin, &wanted.topic).await?;
-    if topic.partitions.iter().all(|partition| partition.index != wanted.partition) {
-        return Err(RestError::no_partition());
-    }
-    let mut led = with_leader(&topic);
-    led.retain(|tp| tp.partition == wanted.partition);
-    let first = offsets(&admin, &led, at::EARLIEST, ReadUncommitted).await?.pop_first();
-    let last = offsets(&admin, &led, at::LATEST, ReadUncommitted).await?.pop_first();
-    let Some(((tp, start), (_, end))) = first.zip(last) else {
-        return Err(RestError::unavailable("The partition has no leader. Nothing was changed."));
-    };
-    if !(start..=end).contains(&wanted.offset) {
-        return Err(RestError::unprocessable(format!("The offset must be between {start} and {end}.")));
-    }
-    set_offsets(&caller, &admin, wanted.group, group_type, BTreeMap::from([(tp, wanted.offset)])).await
-}
-
-async fn set_offsets(
-    caller: &Caller,
-    admin: &Admin,
-    group: String,
-    group_type: GroupType,
-    found: BTreeMap<TopicPartition, i64>,
-) -> RestResult {
-    if group_type == GroupType::Share {
-        for result in admin.alter_share_group_offsets(&group, &found).await?.into_values() {
-            result?;
-        }
-        return Ok(no_content());
-    }
-    let mut properties = caller.clients().consumer_properties();
-    properties.set("group.id", group);
-    let config = ConsumerConfig::from_properties(&properties).map_err(RestError::kafka)?;
-    let offsets = found.into_iter().map(|(tp, offset)| (tp, OffsetAndMetadata::new(offset))).collect();
-    caller.clients().consumer(config).await?.commit_offsets(offsets).await?;
-    Ok(no_content())
-}
-
-async fn must_be_empty(admin: &Admin, group: &str) -> Result<GroupType, RestError> {
-    let described = describe(admin, group).await?;
-    if described.description.members.is_empty() {
-        return Ok(described.group_type);
-    }
-    Err(RestError::invalid_request("The group has members. Stop its consumers first."))
 }
 
 pub(super) async fn committed(admin: &Admin, group: &str) -> Result<GroupOffsets, RestError> {

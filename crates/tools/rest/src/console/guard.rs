@@ -70,7 +70,7 @@ pub(super) async fn only_from_page(request: Request, next: Next) -> Response {
 
 /// For `console.read.only`. Some reads are POSTs, since their queries do not fit into a URL.
 pub(super) async fn only_reads(request: Request, next: Next) -> Response {
-    const READS: [&str; 4] = ["/api/messages", "/api/download", "/api/topic/preview", "/api/schema/check"];
+    const READS: [&str; 3] = ["/api/messages", "/api/download", "/api/change/preview"];
     if request.method() == Method::GET || READS.contains(&request.uri().path()) {
         return next.run(request).await;
     }

@@ -1,67 +1,27 @@
-//! Console endpoints that copy one record, spread a tombstone, and delete the records before an offset.
+//! The check that a copied record can be decoded, and the console endpoint that spreads a tombstone.
 
 use dohle_client::config::IsolationLevel;
-use dohle_client::{ConsumerRecord, ProducerRecord, TopicPartition};
+use dohle_client::{ConsumerRecord, ProducerRecord};
 use dohle_records::decoding::{Decoded, Format, Part};
 use dohle_records::import::older_keys;
 use dohle_records::scan::Stretches;
 use dohle_records::subjects;
 use dohle_records::tombstones::Tombstones;
 use serde::Deserialize;
-use serde_json::json;
 
 use super::decoding::Checker;
 use super::messages::read_one;
 use super::scan::{Extent, admit};
 use super::topic_schemas;
 use super::topics::describe;
-use crate::audit::Reported;
 use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
 use crate::limits::CONSOLE_SCHEMA_TIMEOUT;
 use crate::response::{RestResult, json};
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct CopyRecord {
-    topic: String,
-    partition: i32,
-    offset: i64,
-    target: String,
-    /// Also if the target's consumers cannot decode it.
-    force: bool,
-}
-
-/// Keeps the bytes of key, value and headers, and within a topic the partition. The timestamp is new, or retention might delete the copy at once.
-pub(super) async fn copy(caller: Caller, body: RequestBody) -> RestResult {
-    let wanted: CopyRecord = body.parse()?;
-    let topic = describe(&caller.clients().admin().await?, &wanted.target).await?.name;
-    let record = ConsumerRecord {
-        topic,
-        ..read_one(&caller, &wanted.topic, wanted.partition, wanted.offset).await?
-    };
-    for part in [Part::Key, Part::Value] {
-        if !wanted.force
-            && let Err(reason) = Box::pin(check_readable(&caller, &wanted.topic, &record, part)).await
-        {
-            return Err(RestError::unprocessable(format!(
-                "The message could stop the consumers of {}. {reason}",
-                wanted.target
-            )));
-        }
-    }
-    let copy = ProducerRecord {
-        partition: (wanted.target == wanted.topic).then_some(wanted.partition),
-        headers: record.headers,
-        ..ProducerRecord::new(record.topic, record.key, record.value)
-    };
-    let written = caller.clients().producer().await?.send(copy).await?.wait().await?;
-    Ok(json(&json!({"partition": written.partition.partition, "offset": written.offset})))
-}
-
 /// Fails if the consumers of the copy's topic may not be able to decode this part, also if the registry cannot tell.
-async fn check_readable(caller: &Caller, source: &str, copy: &ConsumerRecord, part: Part) -> Result<(), String> {
+pub(super) async fn check_readable(caller: &Caller, source: &str, copy: &ConsumerRecord, part: Part) -> Result<(), String> {
     let (Some(registry), Some(_)) = (caller.proxy.registry_for(caller), part.of(copy)) else {
         return Ok(());
     };
@@ -125,37 +85,4 @@ pub(super) async fn spread(caller: Caller, body: RequestBody) -> RestResult {
     let producer = caller.clients().producer().await?;
     let spread = tombstones.spread(producer).await;
     Ok(json(&spread.map_err(|error| RestError::unavailable(error.to_string()))?))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct DeleteRecords {
-    topic: String,
-    /// Each partition, and the offset before which it is deleted.
-    before: Vec<(i32, i64)>,
-}
-
-/// Responds with the partitions that failed, and why.
-pub(super) async fn delete(caller: Caller, body: RequestBody) -> RestResult {
-    let DeleteRecords { topic, before } = body.parse()?;
-    let admin = caller.clients().admin().await?;
-    let topic = describe(&admin, &topic).await?;
-    let exists = |index: i32| usize::try_from(index).is_ok_and(|index| index < topic.partitions.len());
-    if !before.iter().all(|&(index, offset)| exists(index) && offset >= 0) {
-        return Err(RestError::unprocessable("Each partition must exist, and each offset be 0 or more."));
-    }
-    let before = before
-        .iter()
-        .map(|&(index, offset)| (TopicPartition::new(topic.name.clone(), index), offset))
-        .collect();
-    let results = admin.delete_records(&before).await;
-    let is_any_deleted = results.values().any(Result::is_ok);
-    let failures = results
-        .iter()
-        .filter_map(|(tp, result)| Some((tp.partition, result.as_ref().err()?.to_string())));
-    let response = json(&Vec::from_iter(failures));
-    Ok(match results.into_values().find_map(Result::err) {
-        Some(error) => Reported::error(&RestError::from(error), is_any_deleted).attach(response),
-        None => response,
-    })
 }

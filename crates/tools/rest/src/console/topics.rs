@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use dohle_client::admin::configs::ConfigChange;
 use dohle_client::admin::offsets::at;
 use dohle_client::cluster::Topics;
 use dohle_client::cluster_metadata::Topic;
@@ -14,7 +13,6 @@ use serde_json::{Value, json};
 
 use super::cluster::{LogDirs, log_dirs};
 use super::replication::Reassignments;
-use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::error::RestError;
 use crate::limits::CONSOLE_PROBE_TIMEOUT;
@@ -80,33 +78,16 @@ pub(super) async fn get(caller: Caller, Parameters(named): Parameters<Named>) ->
     });
     let is_protected = !admin.protected_topics(vec![named.topic]).await.is_empty();
     Ok(json(
-        &json!({"is_internal": topic.is_internal, "is_protected": is_protected, "partitions": partitions.collect::<Value>()}),
+        &json!({"is_internal": is_internal(&topic), "is_protected": is_protected, "partitions": partitions.collect::<Value>()}),
     ))
 }
 
+/// The schema registry's topic counts too, although the metadata does not mark it.
+pub(super) fn is_internal(topic: &Topic) -> bool {
+    topic.is_internal || &*topic.name == "_schemas"
+}
+
 /// As the cluster has it now.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Preview {
-    topic: String,
-    key: String,
-    /// Null: the key is reset.
-    value: Option<String>,
-}
-
-/// The records that a change of one key would delete, in words; null if there are none.
-pub(super) async fn preview(caller: Caller, body: RequestBody) -> RestResult {
-    let Preview { topic, key, value } = body.parse()?;
-    check_topic(&topic)?;
-    let change = match value {
-        Some(value) => ConfigChange::Set(key, value),
-        None => ConfigChange::Delete(key),
-    };
-    let admin = caller.clients().admin().await?;
-    let preview = Box::pin(admin.preview_topic_configs(&topic, &[change])).await?;
-    Ok(json(&json!({"deletes": preview.deletion.map(|deletion| deletion.to_string())})))
-}
-
 pub(super) async fn describe(admin: &Admin, name: &str) -> Result<Topic, RestError> {
     check_topic(name)?;
     let names = [Arc::from(name)];

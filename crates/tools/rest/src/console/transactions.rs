@@ -1,15 +1,13 @@
-//! Console endpoints for transactions: list them, and abort one.
+//! Console endpoint that lists transactions.
 
 use dohle_client::admin::transactions::TransactionFilter;
 use dohle_client::cluster::Topics;
 use dohle_service::clock::now_ms;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::body::RequestBody;
 use crate::caller::Caller;
 use crate::limits::CONSOLE_TRANSACTIONS_MAX;
-use crate::response::{RestResult, json, no_content};
+use crate::response::{RestResult, json};
 
 /// The open ones come first, and only they have partitions and an age.
 pub(super) async fn list(caller: Caller) -> RestResult {
@@ -39,17 +37,4 @@ pub(super) async fn list(caller: Caller) -> RestResult {
         })
     });
     Ok(json(&json!({"total": total, "transactions": rows.collect::<Value>()})))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Abort {
-    id: String,
-}
-
-/// Also fences the producer.
-pub(super) async fn abort(caller: Caller, body: RequestBody) -> RestResult {
-    let abort: Abort = body.parse()?;
-    caller.clients().admin().await?.fence_producer(&abort.id).await?;
-    Ok(no_content())
 }

@@ -7,6 +7,7 @@ use anyhow::Context;
 use dohle_client::Admin;
 use dohle_client::admin::configs::Resource;
 use dohle_client::cluster_metadata::Broker;
+use dohle_diagnosis::access;
 use dohle_metadata::config::policy::{PROTECTED, is_policy_key};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::acl::{AclFilter, GROUPS_CLAIM_KEY};
@@ -16,10 +17,10 @@ use dohle_service::clock;
 use dohle_tls::CertificateProbe;
 use futures_util::future::{join_all, try_join_all};
 
+use super::listeners;
 use super::node::{Node, Serves};
 use super::probe::probe;
 use super::report::{Certificate, Finding, Report};
-use super::{acls, listeners};
 
 const DAY_S: i64 = 24 * 60 * 60;
 
@@ -58,13 +59,16 @@ pub(super) async fn collect(admin: &Admin, days: u16) -> anyhow::Result<Report> 
     for (id, of_controller) in admin.controller_reports(nodes[0].id).await.unwrap_or_default() {
         report.findings.extend(check_files(id, of_controller));
     }
-    report.findings.extend(acls::check(&rules, &nodes, &topics));
+    let settings = Vec::from_iter(nodes.iter().map(|node| &node.settings));
+    report.findings.extend(access::check_acls(&rules, &settings, &topics));
+    let users = admin.scram_users(&[]).await.unwrap_or_default();
+    report.findings.extend(users.keys().filter_map(|user| access::check_user(user)));
     report
         .findings
         .extend(super::rules::check_protected(nodes[0].text(PROTECTED), &topics));
     if !states.is_empty() && nodes.iter().all(|node| !node.text(GROUPS_CLAIM_KEY).is_empty()) {
-        report.groups = super::rules::seen_groups(&states);
-        report.findings.extend(super::rules::check_groups(&rules, &report.groups));
+        report.groups = access::seen_groups(&states);
+        report.findings.extend(access::check_groups(&rules, &report.groups));
     }
     let policy = nodes[0]
         .settings

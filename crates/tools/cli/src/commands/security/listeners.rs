@@ -109,9 +109,9 @@ pub(super) fn check_certificate(certificate: &Certificate, days: u16) -> Option<
 
 #[cfg(test)]
 mod tests {
+    use dohle_protocol::acl::{Operation, PatternType, ResourceType};
     use dohle_tls::SeenCertificate;
 
-    use super::super::acls::tests::acl;
     use super::super::node::tests::node;
     use super::*;
 
@@ -121,6 +121,19 @@ mod tests {
         ports.extend(node.metrics_port(&ports));
         let found = check(&node, &ports, acls).into_iter().filter(|finding| finding.is_problem);
         found.map(|finding| finding.kind).collect::<Vec<_>>().join(" ")
+    }
+
+    fn acl(text: &str) -> Acl {
+        let words: Vec<&str> = text.split(' ').collect();
+        Acl {
+            permission: Permission::from_name(words[0]).unwrap(),
+            principal: words[1].into(),
+            host: words[2].into(),
+            operation: Operation::from_name(words[3]).unwrap(),
+            resource_type: ResourceType::from_name(words[4]).unwrap(),
+            pattern_type: PatternType::from_name(words[5]).unwrap(),
+            resource_name: words[6].into(),
+        }
     }
 
     #[test]

@@ -71,7 +71,7 @@ impl Node {
     }
 
     pub(super) fn is_super_user(&self, principal: &str) -> bool {
-        self.text("super.users").split(';').any(|user| user.trim() == principal)
+        dohle_diagnosis::access::is_super_user(&self.settings, principal)
     }
 
     pub(super) fn ports(&self) -> Vec<Port> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
+pub(super) use dohle_diagnosis::access::Finding;
 use dohle_tls::SeenCertificate;
 use serde_json::{Value, json};
 
@@ -34,15 +35,6 @@ pub(super) struct Certificate {
     pub(super) seen: SeenCertificate,
     /// Rounded down; below 0 once it has ended.
     pub(super) days_left: i64,
-}
-
-pub(super) struct Finding {
-    /// For programs.
-    pub(super) kind: &'static str,
-    /// Otherwise a note, which does not change the exit status.
-    pub(super) is_problem: bool,
-    pub(super) subject: String,
-    pub(super) text: String,
 }
 
 impl Report {

@@ -1,15 +1,14 @@
-//! Finds the protected entries and the ACLs for groups that match nothing, and what was probably meant.
+//! Finds the protected entries that match nothing, and warns the tools that add such entries or ACLs for groups.
 
 use std::collections::BTreeSet;
 
 use dohle_client::Admin;
+use dohle_diagnosis::access::{self, check_groups, seen_groups};
 use dohle_metadata::config::policy::{PROTECTED, covers};
-use dohle_protocol::acl::{Acl, GROUP_PREFIX, Permission};
+use dohle_protocol::acl::{Acl, Permission};
 use dohle_protocol::security_state::{SecurityRequest, SecurityState};
 use dohle_text::nearest::nearest;
-use futures_util::future::join_all;
 
-use super::acls::shown;
 use super::report::Finding;
 use crate::limits::SECURITY_STATE_TIMEOUT;
 use crate::output::plain;
@@ -55,55 +54,13 @@ fn letters(name: &str) -> String {
     name.replace(['-', '_', '.'], "").to_ascii_lowercase()
 }
 
-/// `seen` are the groups in the tokens that the brokers have accepted. A group without a near miss is only a note: its members may not
-/// have connected yet.
-pub(super) fn check_groups(acls: &[Acl], seen: &BTreeSet<String>) -> Vec<Finding> {
-    let finding = |acl: &Acl| {
-        let name = acl
-            .principal
-            .strip_prefix(GROUP_PREFIX)
-            .filter(|_| !seen.contains(&acl.principal))?;
-        let names = || seen.iter().filter_map(|group| group.strip_prefix(GROUP_PREFIX));
-        let same = names().find(|other| short_name(other).eq_ignore_ascii_case(short_name(name)));
-        let text = match same.or_else(|| nearest(name, names())) {
-            Some(near) => format!("no token has had this group since the brokers started, but some have had {GROUP_PREFIX}{near}"),
-            None if acl.permission == Permission::Deny || !seen.is_empty() => {
-                "no token has had this group since the brokers started. `dohle security whoami` shows a member's groups".to_owned()
-            }
-            None => return None,
-        };
-        Some(Finding {
-            kind: "acl_group_not_seen",
-            is_problem: same.is_some(),
-            subject: shown(acl),
-            text,
-        })
-    };
-    acls.iter().filter_map(finding).collect()
-}
-
-/// A group's name without its path (`/staff/NAME`), its domain (`CORP\NAME`, `NAME@corp`) or the rest of its LDAP name (`CN=NAME,OU=x`).
-fn short_name(group: &str) -> &str {
-    let first = group.split([',', '@']).next().unwrap_or(group);
-    first.rsplit(['/', '\\', '=']).next().unwrap_or(first)
-}
-
-/// The state of each broker that tells it in time.
+/// The state of each broker that responds in time.
 pub(super) async fn broker_states(admin: &Admin) -> Vec<(i32, SecurityState)> {
-    let wanted = &SecurityRequest {
+    let wanted = SecurityRequest {
         with_broker: true,
         ..SecurityRequest::default()
     };
-    let ask = async |id: i32| {
-        let state = tokio::time::timeout(SECURITY_STATE_TIMEOUT, Box::pin(admin.security_state(Some(id), wanted))).await;
-        Some((id, state.ok()?.ok()??))
-    };
-    let ids = Vec::from_iter(admin.cluster().metadata().brokers.keys().copied());
-    join_all(ids.into_iter().map(ask)).await.into_iter().flatten().collect()
-}
-
-pub(super) fn seen_groups(states: &[(i32, SecurityState)]) -> BTreeSet<String> {
-    states.iter().flat_map(|(_, state)| state.seen_groups.iter().cloned()).collect()
+    access::broker_states(admin, &wanted, SECURITY_STATE_TIMEOUT).await
 }
 
 /// For a tool that has set `policy.topic.protected`.
@@ -140,7 +97,6 @@ fn warn(findings: &[Finding]) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::acls::tests::acl;
     use super::*;
 
     /// The last word of the finding if it is a problem.
@@ -169,24 +125,6 @@ mod tests {
             ("billing-events2", "note"),
         ] {
             assert_eq!(near_miss(&check_protected(entry, &topics)), expected, "{entry}");
-        }
-    }
-
-    #[test]
-    fn a_group_that_no_token_has_had_gets_its_near_miss() {
-        let seen = ["/contractors", "/staff/Billing", "CN=ops,OU=x", "team-a"]
-            .map(|name| format!("Group:{name}"))
-            .into();
-        for (group, expected) in [
-            ("/contractors", ""),
-            ("contractors", "Group:/contractors"),
-            ("billing", "Group:/staff/Billing"),
-            ("ops", "Group:CN=ops,OU=x"),
-            ("/team-a", "Group:team-a"),
-            ("team-b", "note"),
-        ] {
-            let denial = acl(&format!("Deny Group:{group} * Read Topic Literal t"));
-            assert_eq!(near_miss(&check_groups(&[denial], &seen)), expected, "{group}");
         }
     }
 }
