@@ -1,4 +1,4 @@
-"""The previous release refuses the files of this version, and loses nothing although it has replayed their journal."""
+"""The previous release refuses the files of this version, and its journal. The attempt loses nothing."""
 
 import pathlib
 
@@ -22,7 +22,7 @@ def test_an_attempted_rollback_loses_no_record(released: str, tmp_path: pathlib.
         else:
             new.kill()
             topic.tear_last_record(new.data)
-        with pytest.raises(AssertionError, match="does not support finalized version 8"):
+        with pytest.raises(AssertionError, match="does not support finalized version 8|written by a newer release"):
             old.start(binary=released)
         assert values(new.start().address, topic.name, 1) == topic.values
     finally:

@@ -4,30 +4,33 @@
 //! Only writes to the [`crate::Journal`], a write-ahead file that the logs share, are ever delayed further, as `pacing` decides.
 //!
 //! A log waits in one of two queues, called lanes. One thread commits the small appends of all logs with one write to the journal. Other
-//! threads sync files, so a large append or a roll does not hold up the small appends.
+//! threads sync files, so a large append does not hold up the small ones.
+//!
+//! The journal leaves the files of a new leader epoch, segment or log unsynced. A third lane syncs those in the background, while the log
+//! keeps using the other two.
 
 mod pacing;
 mod send_pattern;
+mod wake_ups;
 mod write_limit;
 
 use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use crate::disk::{self, Disk, Scheduler};
+use crate::disk::{Disk, Scheduler};
 use crate::limits;
-use crate::log_file::WriteMode;
-use crate::manifest::ManifestUpdate;
-use crate::sync_target::{SyncError, SyncTarget, unless_deleted};
+use crate::sync_target::{SyncError, SyncTarget, sync_together};
 
 use pacing::{Appends, Pacing};
 pub use send_pattern::{SendHistory, SendPattern};
+pub use wake_ups::batch_syncs;
 
 /// A log that the committer can sync: the owner of a [`crate::PartitionLog`] and its lock.
 pub trait Syncable: Send + Sync {
@@ -44,6 +47,11 @@ pub trait Syncable: Send + Sync {
 
     /// Adds the unsynced appends to the journal's next write; `None` if the log's files must be synced instead. Locks the log briefly.
     fn take_journal_target(&self, _logs_in_write: usize) -> Option<SyncTarget> {
+        None
+    }
+
+    /// The files that the journal has left unsynced, if any. Their sync may overlap others of this log. Locks the log briefly.
+    fn take_background_target(&self) -> Option<SyncTarget> {
         None
     }
 
@@ -64,6 +72,7 @@ pub struct SyncState {
     phase: AtomicU8,
     /// The number of sync requests since the last sync began, per [`SendPattern`]. They affect only how long a sync is delayed.
     requests: [AtomicU32; 3],
+    awaits_background_sync: AtomicBool,
 }
 
 const IDLE: u8 = 0;
@@ -118,8 +127,8 @@ struct Shared {
     /// Called once, with the error that takes the directory offline.
     on_failure: Box<dyn Fn(&io::Error) + Send + Sync>,
     queue: Mutex<Queue>,
-    /// Signals that a log has been queued: one condition variable for file syncs, and one for journal writes.
-    work: [Condvar; 2],
+    /// Signals that a log has been queued, for each lane.
+    work: [Condvar; LANES.len()],
     /// Signals that a producer cannot tolerate a delay, so the journal's thread must stop waiting for more appends.
     urgent: Condvar,
     /// Signals that a thread has become idle, for [`Committer::drain`].
@@ -134,6 +143,15 @@ struct Shared {
 enum Lane {
     Files,
     Journal,
+    Background,
+}
+
+const LANES: [Lane; 3] = [Lane::Files, Lane::Journal, Lane::Background];
+
+impl Lane {
+    fn threads_max(self) -> usize {
+        if self == Lane::Files { limits::SYNC_THREADS_MAX } else { 1 }
+    }
 }
 
 #[derive(Default)]
@@ -145,9 +163,13 @@ struct LaneQueue {
 
 #[derive(Default)]
 struct Queue {
-    lanes: [LaneQueue; 2],
+    lanes: [LaneQueue; LANES.len()],
     /// The number of [`Hold`] guards. No sync begins while one exists.
     holds: usize,
+    /// The number of callers in [`Committer::drain`]. No background sync is delayed while there is one.
+    drains: usize,
+    /// Whether the journal has found the device slow to flush.
+    are_flushes_slow: bool,
     closed: bool,
     /// Logs whose sync met a [`crate::TransientError`]. [`Committer::resume`] queues them again.
     postponed: Vec<Arc<dyn Syncable>>,
@@ -160,10 +182,15 @@ impl Queue {
         &mut self.lanes[lane as usize]
     }
 
-    /// Dequeues the logs for the next sync: all of them if they are many or share the journal, and otherwise one.
+    /// Dequeues the logs for the next sync: all of them if they can share it, and otherwise one.
     fn take(&mut self, lane: Lane) -> Vec<Arc<dyn Syncable>> {
+        let shared_from = match lane {
+            Lane::Journal | Lane::Background => 1,
+            Lane::Files if self.are_flushes_slow => limits::EARLY_SYNCFS_FROM_LOGS,
+            Lane::Files => limits::SYNCFS_FROM_LOGS,
+        };
         let logs = &mut self.lane(lane).logs;
-        let takes_all = lane == Lane::Journal || logs.len() >= limits::SYNCFS_FROM_LOGS;
+        let takes_all = logs.len() >= shared_from;
         let taken = if takes_all { logs.len() } else { 1 };
         logs.drain(..taken).collect()
     }
@@ -171,6 +198,7 @@ impl Queue {
 
 /// The logs that share one sync.
 struct Round {
+    lane: Lane,
     logs: Vec<Arc<dyn Syncable>>,
     /// What must be synced for each log, with the index of that log in `logs`.
     targets: Vec<(usize, SyncTarget)>,
@@ -209,7 +237,7 @@ impl Committer {
         let is_first = log.sync_state().requests[sender as usize].fetch_add(1, Ordering::AcqRel) == 0;
         if log.sync_state().request() {
             self.shared.push(log);
-        } else if is_first && sender != SendPattern::Streaming {
+        } else if is_first && sender != SendPattern::Streaming && !wake_ups::defer(&self.shared, Lane::Journal) {
             // While we hold the lock, the journal's thread is either waiting already or has yet to check the log, so no wake-up is lost.
             let _queue = self.shared.queue.lock();
             self.shared.urgent.notify_one();
@@ -230,19 +258,22 @@ impl Committer {
         }
         let mut queue = self.shared.queue.lock();
         let is_busy = |lane: &LaneQueue| lane.threads > 0 && (!lane.logs.is_empty() || lane.idle_threads < lane.threads);
+        queue.drains += 1;
+        self.shared.wake_all();
         while queue.lanes.iter().any(is_busy) {
             self.shared.idle.wait(&mut queue);
         }
+        queue.drains -= 1;
     }
 
-    /// Retries the syncs that were postponed by a transient error.
+    /// Retries the syncs that were postponed by a transient error, and begins those of a [batch](batch_syncs) whose thread is stuck.
     pub fn resume(&self) {
         let postponed = std::mem::take(&mut self.shared.queue.lock().postponed);
         for log in postponed {
             self.enqueue(log);
         }
-        for lane in [Lane::Files, Lane::Journal] {
-            self.shared.start_thread(self.shared.queue.lock(), lane);
+        for lane in LANES {
+            self.shared.wake(lane);
         }
     }
 
@@ -290,23 +321,31 @@ impl Shared {
 
     fn push_to(self: &Arc<Self>, lane: Lane, log: Arc<dyn Syncable>) {
         let mut queue = self.queue.lock();
-        if lane == Lane::Journal && log.sync_state().is_urgent() {
+        let is_urgent = log.sync_state().is_urgent();
+        queue.lane(lane).logs.push_back(log);
+        if !wake_ups::defer(self, lane) {
+            self.notify(queue, lane, 1, is_urgent);
+        }
+    }
+
+    /// Wakes or starts the threads for all queued logs of a lane.
+    fn wake(self: &Arc<Self>, lane: Lane) {
+        let mut queue = self.queue.lock();
+        let logs = &queue.lane(lane).logs;
+        let (count, is_urgent) = (logs.len(), logs.iter().any(|log| log.sync_state().is_urgent()));
+        self.notify(queue, lane, count, is_urgent);
+    }
+
+    /// Wakes or starts a thread for each of `count` new logs. Reports the error if that fails and the lane has no other thread.
+    fn notify(self: &Arc<Self>, mut queue: MutexGuard<'_, Queue>, lane: Lane, count: usize, is_urgent: bool) {
+        if lane == Lane::Journal && is_urgent {
             self.urgent.notify_one();
         }
-        queue.lane(lane).logs.push_back(log);
-        self.work[lane as usize].notify_one();
-        self.start_thread(queue, lane);
-    }
-
-    fn wake_all(&self) {
-        for work in &self.work {
-            work.notify_all();
+        let mut failure = None;
+        for _ in 0..count.min(lane.threads_max()) {
+            self.work[lane as usize].notify_one();
+            failure = self.ensure_thread(queue.lane(lane), lane);
         }
-    }
-
-    /// Starts a thread if one is needed. Reports the error if that fails and the lane has no other thread.
-    fn start_thread(self: &Arc<Self>, mut queue: MutexGuard<'_, Queue>, lane: Lane) {
-        let failure = self.ensure_thread(queue.lane(lane), lane);
         let has_none = queue.lane(lane).threads == 0;
         drop(queue);
         if let (Some(error), true) = (failure, has_none) {
@@ -315,10 +354,15 @@ impl Shared {
         }
     }
 
+    fn wake_all(&self) {
+        for work in &self.work {
+            work.notify_all();
+        }
+    }
+
     /// Starts a thread if the lane has more queued logs than idle threads. Returns the error if spawning fails.
     fn ensure_thread(self: &Arc<Self>, queue: &mut LaneQueue, lane: Lane) -> Option<io::Error> {
-        let threads_max = if lane == Lane::Journal { 1 } else { limits::SYNC_THREADS_MAX };
-        if queue.logs.len() <= queue.idle_threads || queue.threads >= threads_max {
+        if queue.logs.len() <= queue.idle_threads || queue.threads >= lane.threads_max() {
             return None;
         }
         if self.scheduler.is_some() {
@@ -415,6 +459,10 @@ impl Shared {
         let mut queue = self.queue.lock();
         let was_empty = queue.lane(lane).logs.is_empty();
         self.wait_for_logs(&mut queue, lane)?;
+        if lane == Lane::Background {
+            let may_wait = |queue: &mut Queue| queue.drains == 0 && !queue.closed;
+            self.work[lane as usize].wait_while_for(&mut queue, may_wait, limits::BACKGROUND_SYNC_DELAY);
+        }
         if !batching.is_zero() {
             let first_append = if was_empty { Instant::now() } else { last_start };
             let may_wait = |queue: &mut Queue| !queue.lane(lane).logs.iter().any(|log| log.sync_state().is_urgent());
@@ -444,7 +492,10 @@ impl Shared {
         let mut appends = Appends::default();
         // A later append requests another sync. Earlier appends are covered by the target that is taken below.
         for log in &logs {
-            log.sync_state().start(&mut appends);
+            match lane {
+                Lane::Background => log.sync_state().awaits_background_sync.store(false, Ordering::SeqCst),
+                Lane::Files | Lane::Journal => log.sync_state().start(&mut appends),
+            }
         }
         (self.take_targets(lane, logs), appends)
     }
@@ -453,14 +504,19 @@ impl Shared {
         let failed = self.queue.lock().failed.clone();
         if let Some(error) = failed {
             logs.iter().for_each(|log| log.on_sync_failed(&error));
-            return Round { logs, targets: Vec::new() };
+            let targets = Vec::new();
+            return Round { lane, logs, targets };
         }
         if lane == Lane::Journal {
-            return self.stage(logs);
+            return batch_syncs(|| self.stage(logs));
         }
+        let take = |log: &Arc<dyn Syncable>| match lane {
+            Lane::Background => log.take_background_target(),
+            Lane::Files | Lane::Journal => log.take_sync_target(),
+        };
         let indexed = logs.iter().enumerate();
-        let targets = indexed.filter_map(|(index, log)| Some((index, log.take_sync_target()?))).collect();
-        Round { logs, targets }
+        let targets = indexed.filter_map(|(index, log)| Some((index, take(log)?))).collect();
+        Round { lane, logs, targets }
     }
 
     /// Adds the appends of the `queued` logs to the journal's next write. A log that no longer fits is queued for a sync of its files.
@@ -468,30 +524,39 @@ impl Shared {
         let logs_in_write = queued.len();
         let mut logs = Vec::with_capacity(logs_in_write);
         let mut targets = Vec::with_capacity(logs_in_write);
+        let mut is_full = false;
         for log in queued {
-            let Some(target) = log.take_journal_target(logs_in_write) else {
-                self.push_to(Lane::Files, log);
+            let target = (!is_full).then(|| log.take_journal_target(logs_in_write));
+            let Some(Some(target)) = target else {
+                self.push_to(if is_full { Lane::Journal } else { Lane::Files }, log);
                 continue;
             };
-            if target.journal.is_some() {
+            if target.leaves_files_unsynced && !log.sync_state().awaits_background_sync.swap(true, Ordering::SeqCst) {
+                self.push_to(Lane::Background, Arc::clone(&log));
+            }
+            if let Some(journal) = &target.journal {
+                is_full = journal.has_full_write();
+                if targets.is_empty() {
+                    self.queue.lock().are_flushes_slow = journal.is_slow();
+                }
                 targets.push((logs.len(), target));
             }
             logs.push(log);
         }
-        Round { logs, targets }
+        let lane = Lane::Journal;
+        Round { lane, logs, targets }
     }
 
     fn sync(&self, round: &Round) -> Result<(), SyncError> {
         match &round.targets[..] {
-            [] => Ok(()),
-            [(_, target)] => target.sync(&*self.disk),
             // All these logs have staged their appends in the same journal, so committing it through the first target syncs them all.
             [(_, first), ..] if first.journal.is_some() => first.sync(&*self.disk),
-            many => self.sync_file_system(many.iter().map(|(_, target)| target)),
+            few if few.len() < limits::EARLY_SYNCFS_FROM_LOGS => few.iter().try_for_each(|(_, target)| target.sync(&*self.disk)),
+            many => sync_together(&*self.disk, &self.dir, many.iter().map(|(_, target)| target)),
         }
     }
 
-    fn finish(self: &Arc<Self>, Round { logs, targets }: Round, result: Result<(), SyncError>) {
+    fn finish(self: &Arc<Self>, Round { lane, logs, targets }: Round, result: Result<(), SyncError>) {
         match result {
             Ok(()) => {
                 targets.iter().for_each(|(index, target)| logs[*index].on_synced(target));
@@ -506,35 +571,10 @@ impl Shared {
         }
         drop(targets);
         for log in logs {
-            if log.sync_state().finish() {
+            if lane != Lane::Background && log.sync_state().finish() {
                 self.push(log);
             }
         }
-    }
-
-    fn sync_file_system<'a>(&self, targets: impl Iterator<Item = &'a SyncTarget>) -> Result<(), SyncError> {
-        let (elsewhere, here): (Vec<_>, Vec<_>) = targets.partition(|target| target.is_elsewhere);
-        elsewhere.into_iter().try_for_each(|target| target.sync(&*self.disk))?;
-        // Write through the page cache, because direct writes would wait for the disk one after the other.
-        here.iter().try_for_each(|target| target.write_pending(WriteMode::PageCache))?;
-        let mut staged = Vec::new();
-        for target in here.iter().filter(|target| !target.replacements.is_empty()) {
-            staged.extend(unless_deleted(disk::stage(&*self.disk, &target.replacements)).map_err(SyncError::of_write)?);
-        }
-        let manifests = || here.iter().filter_map(|target| target.manifest.as_ref());
-        let written = manifests().try_for_each(ManifestUpdate::stage);
-        written.inspect_err(|_| manifests().for_each(ManifestUpdate::discard))?;
-        if !staged.is_empty() || manifests().next().is_some() {
-            // All new files share two syncs: this one before they are renamed, and the next for the renames and everything else.
-            self.disk.sync_file_system(&self.dir).map_err(SyncError::of_sync)?;
-            for files in &staged {
-                unless_deleted(disk::install_staged(&*self.disk, files)).map_err(SyncError::of_write)?;
-            }
-            manifests().try_for_each(ManifestUpdate::install)?;
-        }
-        self.disk.sync_file_system(&self.dir).map_err(SyncError::of_sync)?;
-        manifests().for_each(ManifestUpdate::on_durable);
-        Ok(())
     }
 
     fn fail(&self, error: io::Error, logs: &[Arc<dyn Syncable>]) {

@@ -251,28 +251,14 @@ pub(crate) fn remove_unneeded(disk: &dyn Disk, path: &Path) {
 
 /// Replaces several small files like [`Disk::replace`], but syncs each directory only once.
 pub(crate) fn replace_all(disk: &dyn Disk, files: &[(PathBuf, Vec<u8>)]) -> io::Result<()> {
-    let staged = stage(disk, files)?;
-    for (temporary, _) in &staged {
-        disk.file(temporary.clone()).sync_data()?;
-    }
-    install_staged(disk, &staged)?;
-    let mut dirs: Vec<&Path> = staged.iter().filter_map(|(_, path)| path.parent()).collect();
+    files
+        .iter()
+        .try_for_each(|(path, content)| disk.write(&temporary_path(path), content))?;
+    files.iter().try_for_each(|(path, _)| disk.file(temporary_path(path)).sync_data())?;
+    files.iter().try_for_each(|(path, _)| disk.rename(&temporary_path(path), path))?;
+    let mut dirs: Vec<&Path> = files.iter().filter_map(|(path, _)| path.parent()).collect();
     dirs.dedup();
     dirs.into_iter().try_for_each(|dir| disk.sync_dir(dir))
-}
-
-/// Writes each file under a temporary name, without a sync. Returns the pairs of temporary and final paths.
-pub(crate) fn stage(disk: &dyn Disk, files: &[(PathBuf, Vec<u8>)]) -> io::Result<Vec<(PathBuf, PathBuf)>> {
-    let write = |(path, content): &(PathBuf, Vec<u8>)| {
-        let temporary = temporary_path(path);
-        disk.write(&temporary, content).map(|()| (temporary, path.clone()))
-    };
-    files.iter().map(write).collect()
-}
-
-/// Renames staged files, which must be synced, to their final names. The caller then syncs the directories.
-pub(crate) fn install_staged(disk: &dyn Disk, staged: &[(PathBuf, PathBuf)]) -> io::Result<()> {
-    staged.iter().try_for_each(|(temporary, path)| disk.rename(temporary, path))
 }
 
 fn temporary_path(path: &Path) -> PathBuf {

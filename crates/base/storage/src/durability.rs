@@ -1,17 +1,21 @@
 //! Tracks how much of a log is durable.
 //!
 //! One sync makes records, truncations, new files and leader epochs durable, and the log keeps changing while it runs.
-//! So changes are counted, and each sync records the counts that it covers.
+//! So changes are counted, and each sync records the counts that it covers. A write to the journal covers only records.
 
 use dohle_protocol::id::Offset;
 
 #[derive(Debug, Default)]
 pub(crate) struct Durability {
-    /// All records below this offset are durable.
+    /// The recovery point: all records below this offset are durable, and so are the files that describe them.
     synced: Offset,
+    /// All records below this offset are durable, if only in the journal. It is at least `synced`.
+    durable: Offset,
     truncations: Changes,
     /// Creations and renames of files in the log's directory.
     names: Changes,
+    /// Those changes of `names` that a replay of the journal would not repeat.
+    unjournaled_names: Changes,
     /// Changes of the leader epoch cache, which become durable with its checkpoint file.
     epochs: Changes,
     /// Whether the directory is new, so that its parent and `partition.metadata` must be synced too.
@@ -36,6 +40,7 @@ impl Changes {
 pub(crate) struct SyncMark {
     truncations: u64,
     names: u64,
+    unjournaled_names: u64,
     epochs: u64,
 }
 
@@ -57,8 +62,10 @@ impl Durability {
         };
         Durability {
             synced,
+            durable: synced,
             truncations: unknown(),
             names: unknown(),
+            unjournaled_names: unknown(),
             epochs: Changes::default(),
             is_dir_new: !is_intact,
         }
@@ -68,14 +75,18 @@ impl Durability {
         self.synced
     }
 
+    pub(crate) fn durable(&self) -> Offset {
+        self.durable
+    }
+
     /// Whether all records and truncations are durable. New files and leader epochs need no sync of their own: they join the next one.
     pub(crate) fn is_complete(&self, log_end: Offset) -> bool {
         self.synced >= log_end && self.truncations.are_synced()
     }
 
-    /// Whether everything is durable except the records from `offset` on.
+    /// Whether a recovery would find or rebuild everything except the records from `offset` on.
     pub(crate) fn lacks_only_records_from(&self, offset: Offset) -> bool {
-        self.synced == offset && self.truncations.are_synced() && self.names.are_synced() && self.epochs.are_synced()
+        self.durable >= offset && self.truncations.are_synced() && self.unjournaled_names.are_synced()
     }
 
     pub(crate) fn are_truncations_synced(&self) -> bool {
@@ -97,6 +108,19 @@ impl Durability {
     /// Records that a file was created or renamed in the log's directory.
     pub(crate) fn on_name_change(&mut self) {
         self.names.made += 1;
+        self.unjournaled_names.made += 1;
+    }
+
+    /// Records a new file that a replay of the journal would create, if it gets the next append.
+    pub(crate) fn on_journaled_name(&mut self) {
+        self.names.made += 1;
+    }
+
+    /// Records that the name of a new log's directory is durable. A replay of the journal can create the files in it.
+    pub(crate) fn on_parent_synced(&mut self) {
+        if self.is_dir_new && self.truncations.made == 0 {
+            self.unjournaled_names.synced = self.unjournaled_names.synced.max(1);
+        }
     }
 
     /// Records a change of the leader epoch cache, if `has_changed`.
@@ -107,24 +131,26 @@ impl Durability {
     /// Records a truncation to `offset`. A running sync does not cover the records that are appended there afterwards.
     pub(crate) fn on_truncation(&mut self, offset: Offset) {
         self.truncations.made += 1;
-        self.names.made += 1;
+        self.on_name_change();
         self.lower_to(offset);
     }
 
     /// Lowers the durable offset to `log_end`, after a truncation has removed the whole batch that began there.
     pub(crate) fn lower_to(&mut self, log_end: Offset) {
         self.synced = self.synced.min(log_end);
+        self.durable = self.durable.min(log_end);
     }
 
     /// Records that the log was emptied and restarts at `offset`.
     pub(crate) fn restart_at(&mut self, offset: Offset) {
         self.synced = offset;
+        self.durable = offset;
     }
 
     /// Records a move to another directory: truncations, file names and the leader epoch file must be synced again there.
     pub(crate) fn on_move(&mut self) {
         self.truncations.made += 1;
-        self.names.made += 1;
+        self.on_name_change();
         self.epochs.made += 1;
         self.is_dir_new = true;
     }
@@ -134,23 +160,38 @@ impl Durability {
         SyncMark {
             truncations: self.truncations.made,
             names: self.names.made,
+            unjournaled_names: self.unjournaled_names.made,
             epochs: self.epochs.made,
         }
     }
 
-    /// Records a successful sync of the records below `up_to` and the changes up to `mark`. Returns the new durable offset.
+    /// Records a successful sync of the records below `up_to` and the changes up to `mark`. Returns the new recovery point.
     pub(crate) fn on_synced(&mut self, up_to: Offset, mark: SyncMark) -> Offset {
         if mark.names > self.names.synced {
             self.names.synced = mark.names;
             self.is_dir_new = false;
         }
+        self.unjournaled_names.synced = self.unjournaled_names.synced.max(mark.unjournaled_names);
         self.epochs.synced = self.epochs.synced.max(mark.epochs);
         self.truncations.synced = self.truncations.synced.max(mark.truncations);
-        // After a truncation there may be other records below `up_to` than those that were synced.
-        if mark.truncations == self.truncations.made {
+        if self.on_journaled(up_to, mark) {
             self.synced = self.synced.max(up_to);
         }
         self.synced
+    }
+
+    /// Records that only the records below `up_to` are durable. Returns false if a truncation since `mark` may have replaced some.
+    pub(crate) fn on_journaled(&mut self, up_to: Offset, mark: SyncMark) -> bool {
+        let is_current = mark.truncations == self.truncations.made;
+        if is_current {
+            self.durable = self.durable.max(up_to);
+        }
+        is_current
+    }
+
+    /// Records that the files that describe the journaled records are durable too.
+    pub(crate) fn catch_up_with_journal(&mut self) {
+        self.synced = self.durable;
     }
 }
 

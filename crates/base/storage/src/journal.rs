@@ -6,8 +6,8 @@
 //!
 //! Invariants:
 //!
-//! 1. A log stages an append only if everything before it is durable: records, file names, truncations and leader epochs. So a replay
-//!    creates no file and leaves no hole, and only the last journaled segment of a log can be unsynced.
+//! 1. A log stages an append only if its folder, its earlier records and its truncations are durable. So a replay leaves no hole. It
+//!    creates a segment, or the files of a new log, only if an entry says so. A log without such files has only its last segment unsynced.
 //! 2. Before a journaled segment is truncated, replaced, renamed or deleted, it is synced and its entries are durably revoked. From then
 //!    on it is as if there had been no journal.
 //! 3. A log stages and revokes under its own lock, so the journal has its entries in the order of its changes.
@@ -18,6 +18,8 @@
 //! Locks are taken in this order: the log's, `ring`, `erasing`, `state`.
 
 mod background;
+mod cost;
+mod creation;
 mod erasure;
 mod format;
 mod progress;
@@ -30,24 +32,26 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use dohle_protocol::id::Offset;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::dir_disk::DirDisk;
 use crate::disk::{Disk, DiskFile};
 use crate::limits;
-use crate::segment::Segment;
 use crate::sync_target::unless_deleted;
 use crate::transient_error::TransientError;
 
 use background::Job;
+use cost::FlushCost;
 use erasure::{Erasure, OnDeletion, SegmentId};
 use format::Entry;
 use progress::Progress;
 use ring::Ring;
 
+pub(crate) use creation::Folder;
 pub use recovery::{ReplayMode, Replayed, check, incomplete_segments, replay, replay_among};
 pub(crate) use recovery::{remove, restore};
 
@@ -69,7 +73,33 @@ pub struct Journal {
     state: Mutex<State>,
     /// Whether the phase is `Open`. Appends read it without the lock.
     is_open: AtomicBool,
+    cost: FlushCost,
     on_deletion: OnceLock<OnDeletion>,
+}
+
+/// Bytes that were written to a segment through the page cache.
+#[derive(Debug)]
+pub(crate) struct Append {
+    pub(crate) segment: Offset,
+    pub(crate) file: Arc<dyn DiskFile>,
+    pub(crate) position: u64,
+    pub(crate) bytes: Bytes,
+}
+
+impl Append {
+    fn encode(&self, log: &str, folder: Option<Folder>, out: &mut Vec<u8>) {
+        let Append { segment, position, .. } = *self;
+        if let Some(folder) = folder.filter(|_| position == 0) {
+            Entry::Create { log, segment, folder }.encode(out);
+        }
+        let append = Entry::Append {
+            log,
+            segment,
+            position,
+            bytes: &self.bytes,
+        };
+        append.encode(out);
+    }
 }
 
 #[derive(Debug, Default)]
@@ -104,8 +134,8 @@ enum Phase {
     /// The journal is disabled, unsupported by the file system, or closed.
     #[default]
     Off,
-    /// The journal's file does not exist yet. The number counts the syncs that a journal would have saved.
-    Unused(u64),
+    /// The journal's file could not be created. The number counts the syncs that a journal would have saved since.
+    Missing(u64),
     Creating,
     Open,
 }
@@ -124,8 +154,10 @@ struct JournaledLog {
     last_segment: Offset,
     last_file: Arc<dyn DiskFile>,
     last_frame: u64,
-    /// Bytes journaled since a sync of `last_file` was last queued.
-    unsynced_bytes: usize,
+    /// Whether appends were journaled since a sync of `last_file` was last queued.
+    needs_sync: bool,
+    /// The end of the last records that were staged while the log had new files. `None` once the log has synced those files itself.
+    new_files_end: Option<Offset>,
 }
 
 impl Journal {
@@ -137,17 +169,9 @@ impl Journal {
             erasing: Mutex::default(),
             state: Mutex::default(),
             is_open: AtomicBool::new(false),
+            cost: FlushCost::default(),
             on_deletion: OnceLock::new(),
         })
-    }
-
-    /// Allows a journal of `file_bytes`. It is created in the background once the directory has had enough small syncs to justify that.
-    pub fn enable(&self, file_bytes: u64) {
-        assert!(file_bytes >= limits::JOURNAL_BYTES_MIN, "the size of the journal was validated");
-        let mut state = self.state.lock();
-        assert_eq!(state.phase, Phase::Off, "a journal is enabled once");
-        state.phase = Phase::Unused(0);
-        state.file_bytes = file_bytes;
     }
 
     /// Limits the rate of commits, so that more appends share each. 0 leaves the rate to the committer.
@@ -180,37 +204,66 @@ impl Journal {
         std::mem::take(&mut self.state.lock().delay_counts)
     }
 
-    /// Adds `bytes`, the end of `segment`, to the journal's next write. Returns false if the segment has to be synced instead.
-    pub(crate) fn stage(&self, log: &Arc<str>, segment: &Segment, bytes: &[u8]) -> bool {
+    /// Whether a flush of the device takes so long that logs should rather share a sync of the file system.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.cost.is_slow()
+    }
+
+    /// The most bytes that each of `logs` may add to the next write. A log with more is cheaper to sync in its own files.
+    pub(crate) fn log_bytes_max(&self, logs: usize) -> usize {
+        self.cost.log_bytes_max(logs)
+    }
+
+    /// Records how long a write of `bytes` has taken. The journal times its own writes, except in a simulation.
+    pub fn record_write_time(&self, bytes: usize, took: Duration) {
+        self.cost.record(bytes, took);
+    }
+
+    /// Whether further logs should wait for the write after the next.
+    pub(crate) fn has_full_write(&self) -> bool {
+        self.state.lock().staged.len() >= limits::JOURNAL_WRITE_BYTES
+    }
+
+    /// Adds `appends`, which end at `log_end`, to the journal's next write. Returns false if their segments have to be synced instead.
+    /// `folder` is needed while the names of the log's files are not durable.
+    pub(crate) fn stage(&self, log: &Arc<str>, appends: &[Append], folder: Option<Folder>, log_end: Offset) -> bool {
+        let (Some(first), Some(last)) = (appends.first(), appends.last()) else {
+            return true;
+        };
         let state = &mut *self.state.lock();
-        let staged_max = limits::JOURNAL_STAGED_BYTES_MAX.min(state.file_bytes / 4);
-        if state.phase != Phase::Open || (state.staged.len() + bytes.len()) as u64 > staged_max {
+        let staged_before = state.staged.len();
+        for append in appends {
+            append.encode(log, folder, &mut state.staged);
+        }
+        if state.phase != Phase::Open || state.staged.len() as u64 > limits::JOURNAL_STAGED_BYTES_MAX.min(state.file_bytes / 4) {
+            state.staged.truncate(staged_before);
             return false;
         }
-        let base_offset = segment.base_offset();
-        let file = segment.log().stored();
-        let entry = Entry::Append {
-            log,
-            segment: base_offset,
-            position: segment.size() - bytes.len() as u64,
-            bytes,
-        };
-        entry.encode(&mut state.staged);
-        state.staged_segments.push((Arc::clone(log), base_offset));
+        let segments = appends.chunk_by(|one, next| one.segment == next.segment);
+        state.staged_segments.extend(segments.map(|run| (Arc::clone(log), run[0].segment)));
         let journaled = state.logs.entry(Arc::clone(log)).or_insert_with(|| JournaledLog {
-            first_segment: base_offset,
-            last_segment: base_offset,
-            last_file: Arc::clone(file),
+            first_segment: first.segment,
+            last_segment: last.segment,
+            last_file: Arc::clone(&last.file),
             last_frame: 0,
-            unsynced_bytes: 0,
+            needs_sync: false,
+            new_files_end: None,
         });
-        (journaled.last_segment, journaled.last_file) = (base_offset, Arc::clone(file));
+        journaled.last_segment = last.segment;
+        journaled.last_file = Arc::clone(&last.file);
         journaled.last_frame = state.next_frame;
-        journaled.unsynced_bytes += bytes.len();
-        if journaled.unsynced_bytes >= limits::JOURNAL_UNSYNCED_BYTES_MAX {
-            state.jobs.push_back(journaled.sync_job());
+        journaled.needs_sync = true;
+        if folder.is_some() {
+            journaled.new_files_end = Some(log_end);
         }
         true
+    }
+
+    /// Records that `log` has synced the files and names of its records below `offset`.
+    pub(crate) fn on_files_synced(&self, log: &str, offset: Offset) {
+        if let Some(journaled) = self.state.lock().logs.get_mut(log) {
+            journaled.new_files_end.take_if(|end| *end <= offset);
+        }
     }
 
     /// Makes all staged entries durable. Blocks.
@@ -221,13 +274,18 @@ impl Journal {
     /// Syncs the segments of `log` with base offsets up to `through`, and ensures that journal replay never writes to them. The caller
     /// holds the log's lock. Blocks on disk I/O if the journal has entries for those segments.
     pub(crate) fn revoke(self: &Arc<Self>, log: &str, through: Offset) -> io::Result<()> {
-        let unsynced = match self.state.lock().logs.get(log) {
-            Some(found) if found.first_segment <= through => (found.last_segment <= through).then(|| Arc::clone(&found.last_file)),
+        let (unsynced, has_new_files) = match self.state.lock().logs.get(log) {
+            Some(found) if found.first_segment <= through => {
+                let unsynced = (found.last_segment <= through).then(|| Arc::clone(&found.last_file));
+                (unsynced, found.new_files_end.is_some())
+            }
             _ => return Ok(()),
         };
         if let Some(file) = &unsynced {
             self.sync_segment(&**file)?;
-            self.sync_closed_segments()?;
+        }
+        if unsynced.is_some() || has_new_files {
+            self.sync_remaining_files(has_new_files)?;
         }
         self.write_frame(Some(Entry::Revoke { log, through }))?;
         let mut state = self.state.lock();
@@ -280,11 +338,20 @@ impl Journal {
         if ring.reaches_zeros(entries.len()) {
             drop(self.lock_unless_hung(&self.erasing)?);
         }
+        let started = Instant::now();
         self.or_offline("writing the journal", || ring.append(&entries, revocation.is_some()))?;
+        if self.disk.scheduler().is_none() {
+            self.record_write_time(entries.len(), started.elapsed());
+        }
         let mut state = self.state.lock();
+        if state.staged.is_empty() {
+            entries.clear();
+            entries.shrink_to(limits::JOURNAL_FILL_BYTES as usize);
+            state.staged = entries;
+        }
         state.write_count += 1;
         state.erasure.on_frame(segments, ring.end(), ring.reused_before());
-        state.plan_checkpoint(ring);
+        state.plan_checkpoint(ring, self.is_slow());
         self.start_worker(state);
         Ok(())
     }
@@ -304,11 +371,11 @@ impl Journal {
         Ok(())
     }
 
-    /// Syncs the file system if a dirty file has been closed, because a reopened file may not report a failed write-back.
-    /// Call it between syncing segments and dropping their entries.
-    fn sync_closed_segments(&self) -> io::Result<()> {
+    /// Syncs the file system if entries stand for new files, or if a dirty file has been closed: a reopened file may not report a failed
+    /// write-back. Call it between syncing the last segments and dropping entries.
+    fn sync_remaining_files(&self, has_new_files: bool) -> io::Result<()> {
         let synced = self.state.lock().synced_dirty_closes;
-        if self.disk.dirty_close_count() == synced {
+        if !has_new_files && self.disk.dirty_close_count() == synced {
             return Ok(());
         }
         self.sync_file_system()

@@ -27,6 +27,7 @@ mod dir_states;
 pub mod disk;
 mod durability;
 pub mod epoch_cache;
+mod epoch_file;
 pub mod file_name;
 mod gap_fill;
 mod index_file;
@@ -75,7 +76,7 @@ pub use checker::Damage;
 pub use cleaner::{
     CleanError, CleanerControl, CleanerLimits, CleanerStats, Cleaning, Dirtiness, SharedLog, TombstoneEnds, TombstoneHold, finish_swaps,
 };
-pub use committer::{Committer, SendHistory, SendPattern, SyncState, Syncable};
+pub use committer::{Committer, SendHistory, SendPattern, SyncState, Syncable, batch_syncs};
 pub use dir_disk::{DirDisk, RESERVE};
 pub use dir_states::{DirState, StateChange};
 pub use disk::{Disk, FaultyDisk, RealDisk};

@@ -55,23 +55,31 @@ pub const SYNC_THREADS_MAX: usize = 16;
 /// From this many dirty logs on, one `syncfs` replaces one `fdatasync` per file.
 pub const SYNCFS_FROM_LOGS: usize = 50;
 
-/// A log's sync goes through the journal if it covers at most this much. More is not worth writing twice.
-pub const JOURNAL_APPEND_BYTES_MAX: usize = 64 << 10;
+/// From this many logs on, one `syncfs` is used if flushes are slow, or if no producer waits for it.
+pub const EARLY_SYNCFS_FROM_LOGS: usize = 4;
 
-/// A log's sync may use the journal up to this size if it covers several appends and other logs share the write, since that saves one sync
-/// per log. It is enough for five pipelined batches of 16 KiB.
-pub const JOURNAL_SHARED_BYTES_MAX: usize = 96 << 10;
+/// How long the files that the journal has left unsynced wait for others to share their sync.
+pub const BACKGROUND_SYNC_DELAY: Duration = Duration::from_secs(1);
 
-/// The most bytes of appends in one write to the journal. Logs that do not fit sync their own files.
-pub const JOURNAL_STAGED_BYTES_MAX: u64 = 4 << 20;
+/// A log's sync of up to this size goes through the journal on any device. It is enough for five pipelined batches of 16 KiB.
+pub const JOURNAL_LOG_BYTES_MIN: usize = 128 << 10;
 
-/// A segment is synced in the background after this many journaled bytes, so that no sync occupies the disk for long.
-pub const JOURNAL_UNSYNCED_BYTES_MAX: usize = 1 << 20;
+/// No log adds more than this to a write to the journal. Once a write has this much, further logs wait for the next.
+pub const JOURNAL_WRITE_BYTES: usize = 4 << 20;
+
+/// The most bytes of entries in one write to the journal.
+pub const JOURNAL_STAGED_BYTES_MAX: u64 = 2 * JOURNAL_WRITE_BYTES as u64;
 
 pub const JOURNAL_BYTES_MIN: u64 = 64 << 10;
 
-/// A new journal is filled with zeros, and deleted records are erased from it, in writes of this size.
-pub const JOURNAL_FILL_BYTES: u64 = 256 << 10;
+/// A write that reaches unused blocks of the journal also fills this many bytes after it with zeros.
+pub const JOURNAL_FILL_BYTES: u64 = 1 << 20;
+
+/// Deleted records are erased from the journal in writes of this size.
+pub const JOURNAL_ERASE_BYTES: u64 = 256 << 10;
+
+/// If a journal cannot be created, that is tried again after this many syncs that it would have saved.
+pub const JOURNAL_RETRY_SYNCS: u64 = 100;
 
 /// An erasure pauses after each write for as long as that took, but no longer than this.
 pub const JOURNAL_ERASE_PAUSE_MAX: Duration = Duration::from_millis(10);

@@ -102,10 +102,10 @@ impl LogFile {
             state.unsynced_bytes = state.unsynced_bytes.saturating_add(data.len());
             let is_pending = state.deferred.as_ref().and_then(|deferred| deferred.first_pending()).is_some();
             let is_large = data.len().max(state.last_sync_bytes) >= limits::DIRECT_WRITE_BYTES_MIN;
-            // With `buffers` a sync follows at once, so write-back would gain nothing.
+            // With `buffers` a sync follows at once. Write-back gains nothing then, unless the journal replaces that sync.
             let to_write_back = match buffers {
-                None => state.dirty_tail.extend(position..position + data.len() as u64),
-                Some(_) => None,
+                Some(_) if is_pending || is_large => None,
+                _ => state.dirty_tail.extend(position..position + data.len() as u64),
             };
             (is_pending, !state.avoids_direct && (is_pending || is_large), to_write_back)
         };
@@ -175,13 +175,16 @@ impl LogFile {
         self.state.lock().deferred.as_deref_mut().map(action)
     }
 
-    /// Called when a sync begins. Returns whether the sync has to call [`LogFile::write_pending`] first.
-    pub(crate) fn begin_sync(&self) -> bool {
+    /// Called when a sync of this file begins.
+    pub(crate) fn begin_sync(&self) {
+        self.begin_journal_write();
+        self.state.lock().dirty_tail = DirtyTail::default();
+    }
+
+    /// Called when the journal takes the latest appends. They still need their write-back.
+    pub(crate) fn begin_journal_write(&self) {
         let mut state = self.state.lock();
         state.last_sync_bytes = std::mem::take(&mut state.unsynced_bytes);
-        state.dirty_tail = DirtyTail::default();
-        drop(state);
-        self.has_pending_below(u64::MAX)
     }
 
     pub(crate) fn has_pending_below(&self, end: u64) -> bool {

@@ -33,6 +33,7 @@ use dohle_protocol::id::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 
 use crate::durability::Durability;
 use crate::epoch_cache::{EpochCache, EpochEnd};
+use crate::epoch_file::EpochFile;
 use crate::log_config::LogConfig;
 use crate::log_file::WriteMode;
 use crate::manifest::file::ManifestFile;
@@ -107,6 +108,7 @@ pub struct PartitionLog {
     reported_future_segment: Option<Offset>,
     producers: Producers,
     epochs: EpochCache,
+    epoch_file: EpochFile,
     durability: Durability,
     durable_mark: DurableMark,
     manifest: ManifestFile,
@@ -144,6 +146,7 @@ impl PartitionLog {
             reported_future_segment: None,
             producers: Producers::default(),
             epochs: EpochCache::default(),
+            epoch_file: EpochFile::default(),
             durability: Durability::default(),
             durable_mark: DurableMark::Absent,
             manifest: ManifestFile::absent(),
@@ -213,6 +216,11 @@ impl PartitionLog {
     }
 
     /// The offset below which all records survive a power cut.
+    pub fn durable_end(&self) -> Offset {
+        self.durability.durable()
+    }
+
+    /// The offset below which the records and the files that describe them are durable. Only a journaled log has durable records above it.
     pub fn recovery_point(&self) -> Offset {
         self.durability.synced()
     }
@@ -302,13 +310,20 @@ impl PartitionLog {
             return None;
         }
         self.on_file_sync();
+        self.segments.active().log().begin_sync();
+        Some(self.file_target())
+    }
+
+    fn file_target(&mut self) -> SyncTarget {
         let manifest = self.manifest_for_sync();
         let durability = &self.durability;
         let mut files = self.segments.files_to_sync(durability.synced());
         let mut dirs = Vec::new();
-        if !durability.are_names_synced() {
-            let dir = self.dir.path();
+        let dir = self.dir.path();
+        if !durability.are_names_synced() || !durability.are_epochs_synced() {
             dirs.push(dir.to_owned());
+        }
+        if !durability.are_names_synced() {
             if !self.producers().is_empty() {
                 // Sync the new producer snapshots too, because recovery does not rebuild a snapshot below the recovery point.
                 let starts = self.segments.iter().rev().map(|segment| segment.base_offset());
@@ -323,32 +338,39 @@ impl PartitionLog {
             }
         }
         let active = self.segments.active().log();
-        Some(SyncTarget {
+        SyncTarget {
             up_to: self.log_end,
             journal: None,
+            leaves_files_unsynced: false,
             is_awaited: self.is_journaled(),
-            pending: active.begin_sync().then(|| Arc::clone(active)),
+            pending: active.has_pending_below(u64::MAX).then(|| Arc::clone(active)),
             files,
-            replacements: if durability.are_epochs_synced() {
-                Vec::new()
-            } else {
-                vec![self.epoch_checkpoint()]
-            },
+            epochs: (!durability.are_epochs_synced()).then(|| self.epoch_file.update(&self.dir, &self.epochs)),
             manifest,
             dirs,
             is_elsewhere: self.dir.is_linked(),
             mark: durability.mark(),
-        })
+        }
     }
 
-    /// Records that `target` has been synced. Returns the new recovery point.
+    /// Records that `target` has been synced. Returns the new [`PartitionLog::durable_end`].
     pub fn on_synced(&mut self, target: &SyncTarget) -> Offset {
         if let Some(update) = &target.manifest {
             self.manifest.on_synced(update);
         }
-        let synced = self.durability.on_synced(target.up_to, target.mark);
+        if target.leaves_files_unsynced {
+            self.durability.on_journaled(target.up_to, target.mark);
+        } else {
+            self.durability.on_synced(target.up_to, target.mark);
+        }
+        if !target.dirs.is_empty() {
+            self.on_files_synced(target.up_to.min(self.recovery_point()));
+        }
+        if !self.has_unsynced_files() {
+            self.durability.catch_up_with_journal();
+        }
         self.confirm_durable_mark();
-        synced
+        self.durable_end()
     }
 
     /// Makes everything durable now. Blocks.
@@ -369,6 +391,9 @@ impl PartitionLog {
         if self.torn {
             return Err(self.error(action, io::Error::other("an earlier append failed")));
         }
+        // No background sync may follow the closing manifest.
+        self.set_journaled(false);
+        self.epoch_file.retire();
         for segment in self.segments.iter() {
             segment.finish().map_err(|source| self.error(action, source))?;
         }
@@ -404,6 +429,7 @@ impl PartitionLog {
         // Journal entries identify a log by its directory's name, which another log may take now.
         self.journaling = None;
         self.manifest.retire();
+        self.epoch_file.retire();
         self.dir.rename(dir).map_err(|source| self.error("renaming", source))?;
         self.segments.moved_to(self.dir.path());
         Ok(())

@@ -1,13 +1,14 @@
 //! The files that must be synced to make all appends to a log durable.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use dohle_protocol::id::Offset;
 
-use crate::disk::{self, Disk, DiskFile};
+use crate::disk::{Disk, DiskFile};
 use crate::durability::SyncMark;
+use crate::epoch_file::EpochUpdate;
 use crate::journal::Journal;
 use crate::log_file::{LogFile, WriteMode};
 use crate::manifest::ManifestUpdate;
@@ -56,13 +57,14 @@ pub struct SyncTarget {
     pub up_to: Offset,
     /// The journal in which the appends are staged. Such a target has no files.
     pub(crate) journal: Option<Arc<Journal>>,
+    /// Whether a background sync has to follow, for the files that describe the journaled records.
+    pub(crate) leaves_files_unsynced: bool,
     /// Whether producers wait for this sync.
     pub(crate) is_awaited: bool,
     /// The file whose appends have to be written first.
     pub(crate) pending: Option<Arc<LogFile>>,
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
-    /// Small files to be replaced with new content.
-    pub(crate) replacements: Vec<(PathBuf, Vec<u8>)>,
+    pub(crate) epochs: Option<EpochUpdate>,
     /// The new list of segments, which is written after the files and names in it are durable.
     pub(crate) manifest: Option<ManifestUpdate>,
     /// The directories with new or renamed files.
@@ -75,14 +77,15 @@ pub struct SyncTarget {
 
 impl SyncTarget {
     /// A target that commits `journal`. With `None`, there is nothing to sync.
-    pub(crate) fn in_journal(journal: Option<Arc<Journal>>, up_to: Offset, mark: SyncMark) -> SyncTarget {
+    pub(crate) fn in_journal(journal: Option<Arc<Journal>>, up_to: Offset, mark: SyncMark, leaves_files_unsynced: bool) -> SyncTarget {
         SyncTarget {
             up_to,
             journal,
+            leaves_files_unsynced,
             is_awaited: true,
             pending: None,
             files: Vec::new(),
-            replacements: Vec::new(),
+            epochs: None,
             manifest: None,
             dirs: Vec::new(),
             is_elsewhere: false,
@@ -99,7 +102,7 @@ impl SyncTarget {
         for file in &self.files {
             unless_deleted(file.sync_data()).map_err(SyncError::of_sync)?;
         }
-        unless_deleted(disk::replace_all(disk, &self.replacements)).map_err(SyncError::of_write)?;
+        self.epochs.iter().try_for_each(EpochUpdate::write).map_err(SyncError::of_write)?;
         for dir in &self.dirs {
             unless_deleted(disk.sync_dir(dir)).map_err(SyncError::of_sync)?;
         }
@@ -107,10 +110,32 @@ impl SyncTarget {
     }
 
     /// Writes the deferred appends. Unwritten bytes stay in memory, so this can be retried. A deleted log has none.
-    pub(crate) fn write_pending(&self, mode: WriteMode) -> Result<(), SyncError> {
+    fn write_pending(&self, mode: WriteMode) -> Result<(), SyncError> {
         let written = self.pending.as_ref().map_or(Ok(()), |file| file.write_pending(mode));
         written.map_err(SyncError::of_write)
     }
+}
+
+/// Makes the targets of the log directory `dir` durable with syncs of its whole file system. Blocks.
+pub(crate) fn sync_together<'a>(disk: &dyn Disk, dir: &Path, targets: impl Iterator<Item = &'a SyncTarget>) -> Result<(), SyncError> {
+    let (elsewhere, here): (Vec<_>, Vec<_>) = targets.partition(|target| target.is_elsewhere);
+    elsewhere.into_iter().try_for_each(|target| target.sync(disk))?;
+    // Write through the page cache, because direct writes would wait for the disk one after the other.
+    here.iter().try_for_each(|target| target.write_pending(WriteMode::PageCache))?;
+    let epochs = || here.iter().filter_map(|target| target.epochs.as_ref());
+    epochs().try_for_each(EpochUpdate::stage).map_err(SyncError::of_write)?;
+    let manifests = || here.iter().filter_map(|target| target.manifest.as_ref());
+    let written = manifests().try_for_each(ManifestUpdate::stage);
+    written.inspect_err(|_| manifests().for_each(ManifestUpdate::discard))?;
+    if epochs().next().is_some() || manifests().next().is_some() {
+        // All new files share two syncs: this one before they are renamed, and the next for the renames and everything else.
+        disk.sync_file_system(dir).map_err(SyncError::of_sync)?;
+        epochs().try_for_each(EpochUpdate::install).map_err(SyncError::of_write)?;
+        manifests().try_for_each(ManifestUpdate::install)?;
+    }
+    disk.sync_file_system(dir).map_err(SyncError::of_sync)?;
+    manifests().for_each(ManifestUpdate::on_durable);
+    Ok(())
 }
 
 /// Maps `NotFound` to `None`: a file that retention or a partition's deletion has removed needs no further I/O.

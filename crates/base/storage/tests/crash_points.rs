@@ -152,6 +152,28 @@ fn a_journaled_log_recovers_from_every_crash_point() {
 }
 
 #[test]
+fn the_first_records_of_a_log_an_epoch_or_a_segment_survive_in_the_journal() {
+    use Action::{Append, Checkpoint, Commit, Elect, JournalOnly, Roll, Truncate};
+    for kind in [Kind::NewJournaled, Kind::Journaled] {
+        for sequence in [
+            &[Append, JournalOnly][..],
+            &[Append, Commit],
+            &[Elect, JournalOnly, Checkpoint],
+            &[Append, Roll, Elect, JournalOnly, Checkpoint],
+            &[Append, JournalOnly, Roll, Append, JournalOnly, Commit],
+            &[Append, Append, Append, Roll, Append, JournalOnly, Truncate],
+        ] {
+            check(kind, sequence);
+        }
+    }
+}
+
+#[test]
+fn a_new_journaled_log_recovers_from_every_crash_point() {
+    enumerate(Kind::NewJournaled);
+}
+
+#[test]
 fn a_compacted_log_recovers_from_every_crash_point() {
     enumerate(Kind::Compacted);
 }

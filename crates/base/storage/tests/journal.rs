@@ -2,6 +2,7 @@
 
 pub(crate) mod directory;
 mod erasure;
+mod first_writes;
 mod power_cuts;
 
 use std::io::ErrorKind;
@@ -72,12 +73,12 @@ fn a_commit_is_one_write_for_any_number_of_partitions() {
 }
 
 #[test]
-fn five_full_batches_are_journaled_only_if_other_logs_share_the_write() {
-    for (logs_in_write, batches, is_journaled) in [(1, 3, true), (1, 5, false), (2, 5, true), (2, 7, false)] {
-        let directory = Directory::start_with_journal(&FaultyDisk::new(), 1 << 20).unwrap();
+fn a_slower_flush_admits_more_bytes_to_the_journal() {
+    for (flush_ms, logs_in_write, batches, is_journaled) in [(0, 1, 8, true), (0, 1, 9, false), (8, 4, 30, true), (8, 8, 30, false)] {
+        let directory = Directory::start_with_journal(&FaultyDisk::new(), 4 << 20).unwrap();
         let partitions = [directory.open(0)];
-        (0..10).for_each(|_| directory.commit(&partitions, "a"));
-        assert!(directory.dir.journal().is_open());
+        directory.commit(&partitions, "a");
+        directory.set_flush_time(flush_ms);
         for _ in 0..batches {
             put(&partitions[0].log, "key", &"x".repeat(16_000));
         }
@@ -90,7 +91,7 @@ fn five_full_batches_are_journaled_only_if_other_logs_share_the_write() {
 }
 
 #[test]
-fn large_appends_rolls_and_aborts_sync_the_segment_and_later_appends_return_to_the_journal() {
+fn large_appends_and_aborts_sync_the_segment_and_later_appends_return_to_the_journal() {
     let (directory, partitions) = Directory::with_partitions(1);
     let log = &partitions[0].log;
     let writes = |value: &str| {
@@ -100,7 +101,7 @@ fn large_appends_rolls_and_aborts_sync_the_segment_and_later_appends_return_to_t
     };
     assert_eq!([writes("c"), writes(&"x".repeat(70_000)), writes("d")], [1, 0, 1]);
     log.lock().roll(NOW_MS).unwrap();
-    assert_eq!([writes("e"), writes("f")], [0, 1]);
+    assert_eq!([writes("e"), writes("f")], [1, 1]);
     append(&mut log.lock(), transactional_batch(1, 0, 1));
     append_marker(&mut log.lock(), 1, false);
     assert_eq!([writes("g"), writes("h")], [0, 1]);
@@ -284,11 +285,13 @@ fn a_failed_commit_or_checkpoint_takes_the_directory_offline_and_keeps_the_journ
 
 #[test]
 fn a_full_disk_delays_the_journal_and_does_not_block_a_deletion() {
-    let directory = Directory::start(&FaultyDisk::new()).unwrap();
+    let disk = FaultyDisk::new();
+    disk.set_free_bytes(Some(5 << 20));
+    let directory = Directory::start_with_journal(&disk, 2 << 20).unwrap();
     let partitions = [directory.open(0)];
-    for (free_bytes, is_open) in [(Some(100_000), false), (None, true)] {
+    for (free_bytes, is_open) in [(Some(5 << 20), false), (None, true)] {
         directory.disk.set_free_bytes(free_bytes);
-        (0..3).for_each(|_| directory.commit(&partitions, "x"));
+        (0..=dohle_storage::limits::JOURNAL_RETRY_SYNCS).for_each(|_| directory.commit(&partitions, "x"));
         assert_eq!((directory.dir.journal().is_open(), is_fenced(&directory.disk)), (is_open, is_open));
         assert!(partitions[0].is_durable());
     }

@@ -9,7 +9,7 @@ pub(crate) const NEARLY_FULL_FREE_PERCENT: u64 = 5;
 pub(crate) const NEARLY_FULL_FREE_BYTES: u64 = 10 << 30;
 
 /// How long group commit waits for a partition's lock to copy its appends to the shared journal. Then it syncs the log's files instead.
-pub(crate) const JOURNAL_LOCK_WAIT_MAX: Duration = Duration::from_millis(1);
+pub(crate) const JOURNAL_LOCK_WAIT_MAX: Duration = Duration::from_millis(20);
 
 /// The longest delay of the first scrub after startup, and the shortest interval between two scrubs.
 pub(crate) const FIRST_SCRUB_DELAY_MAX: Duration = Duration::from_secs(3600);

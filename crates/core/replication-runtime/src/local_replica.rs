@@ -42,8 +42,7 @@ use dohle_replication::{
 use dohle_service::clock;
 use dohle_storage::batch_validator::ValidationContext;
 use dohle_storage::{
-    AppendError, AppendInfo, AppendOrigin, LogConfig, LogError, LogPositions, NewBatch, PartitionLog, PendingBatch, SendPattern, SyncState,
-    SyncTarget, Syncable,
+    AppendError, AppendInfo, AppendOrigin, LogConfig, LogError, LogPositions, NewBatch, PartitionLog, PendingBatch, SendPattern,
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
@@ -54,7 +53,6 @@ use crate::directories::log_location::{CurrentLocation, LogLocation};
 use crate::fetch::readers::Readers;
 use crate::fetch::wait::FetchTicket;
 use crate::limits;
-use crate::maintenance::schedule::Task;
 use crate::metrics::traffic::Traffic;
 use crate::produce::ack_ticket::AckTicket;
 use crate::produce::arrivals::Arrivals;
@@ -293,6 +291,7 @@ impl LocalReplica {
                 self.services.replica_reports.add_awaiting_epoch_bump(self.this.clone());
                 return true;
             }
+            let failed = state.write_pending_unless_deferring(state.storage.settings, assignment.replicas.len());
             let known_epoch = state.role().leader_epoch().max(state.storage.log.last_record_epoch());
             if state.storage.set_aside.on_assignment(assignment, known_epoch) {
                 state.clear_prefix();
@@ -303,8 +302,13 @@ impl LocalReplica {
             }
             self.warn_of_unfinished_handover(state, assignment);
             let assigned = state.replica.assign(&mut state.storage, assignment, clock::steady_ms());
-            state.storage.defer_writes_if_safe();
-            let Some(mut assigned) = assigned else { return false };
+            state.storage.start_deferring_writes(state.replica.replica_count());
+            let Some(mut assigned) = assigned else {
+                drop(guard);
+                self.carry_out(failed);
+                return false;
+            };
+            assigned.effects.extend(failed);
             assigned.effects.extend(self.apply_log_start_to(state));
             assigned.effects.extend(self.settle_lost_end(state));
             if assigned.has_fewer_replicas {
@@ -343,12 +347,12 @@ impl LocalReplica {
         let effects = {
             let Ok(mut guard) = self.lock() else { return };
             let state = &mut *guard;
-            let mut effects = state.write_pending_unless_synced(settings.replication);
+            let mut effects = state.write_pending_unless_deferring(settings.replication, state.replica.replica_count());
             let State { replica, storage, .. } = state;
             storage.log.update_config(Arc::clone(&settings.log));
             self.config.store(Arc::clone(&settings.log));
             storage.settings = settings.replication;
-            storage.defer_writes_if_safe();
+            storage.start_deferring_writes(replica.replica_count());
             effects.extend(replica.set_rules(storage, settings.replication.rules()));
             effects
         };
@@ -646,9 +650,9 @@ impl State {
         self.replica.role()
     }
 
-    /// Writes the deferred appends to the file, if the new settings allow a commit without a sync.
-    fn write_pending_unless_synced(&mut self, settings: ReplicationSettings) -> Vec<Effect> {
-        if !settings.always_syncs()
+    /// Writes the deferred appends to the file, if the new settings or replica count end direct writes.
+    fn write_pending_unless_deferring(&mut self, settings: ReplicationSettings, replica_count: usize) -> Vec<Effect> {
+        if !settings.defers_writes(replica_count)
             && let Err(error) = self.storage.log.stop_deferring_writes()
         {
             self.storage.location.directory.disk().fail(&error);
@@ -681,77 +685,6 @@ fn complete(effect: Effect) {
         Effect::Sync | Effect::ProposeIsr(_) | Effect::Fetch => {}
         Effect::CompleteProduce { parked, outcome } => parked.complete(outcome),
         Effect::WakeFetch { parked } => parked.wake(),
-    }
-}
-
-impl Syncable for LogLocation {
-    fn sync_state(&self) -> &SyncState {
-        &self.sync_state
-    }
-
-    fn take_sync_target(&self) -> Option<SyncTarget> {
-        let local = self.replica.upgrade()?;
-        let mut state = local.lock().ok()?;
-        state.is_at(self).then(|| state.storage.log.take_sync_target())?
-    }
-
-    fn fits_journal(&self) -> bool {
-        let Some(local) = self.replica.upgrade() else { return false };
-        let fits = local.state.try_lock().map(|state| state.storage.log.fits_journal());
-        // If the replica is locked, assume that its appends fit the journal. The journal's thread checks again.
-        fits.unwrap_or_else(|| self.directory.files().journal().is_open())
-    }
-
-    fn take_journal_target(&self, logs_in_write: usize) -> Option<SyncTarget> {
-        let local = self.replica.upgrade()?;
-        let mut state = Locked(local.state.try_lock_for(limits::JOURNAL_LOCK_WAIT_MAX)?);
-        state.is_at(self).then(|| state.storage.log.take_journal_target(logs_in_write))?
-    }
-
-    fn on_synced(&self, target: &SyncTarget) {
-        let Some(local) = self.replica.upgrade() else { return };
-        let (mut effects, records, is_first_fetch, replaced) = {
-            let Ok(mut guard) = local.lock() else { return };
-            let state = &mut *guard;
-            if !state.is_at(self) {
-                return;
-            }
-            let was_due = state.reassignment_sync() == ReassignmentSync::Due;
-            let before = state.storage.log.recovery_point();
-            let synced = state.storage.log.on_synced(target);
-            let effects = state.replica.on_synced(&mut state.storage);
-            let ends_wait = was_due && state.reassignment_sync() != ReassignmentSync::Due;
-            local.services.replica_reports.on_synced(ends_wait);
-            (effects, synced - before, !state.role().has_fetched(), state.replaced.take())
-        };
-        local.services.metrics.synced(records);
-        if effects.iter().any(|effect| matches!(effect, Effect::Fetch)) {
-            // A new leader needs the first fetch of each follower to advance its high watermark.
-            local.queue_fetch(is_first_fetch);
-        }
-        let immediate = effects.extract_if(.., |effect| matches!(effect, Effect::ProposeIsr(_) | Effect::Sync));
-        local.carry_out(immediate.collect());
-        *self.completed.lock() = effects;
-        if let Some(replaced) = replaced {
-            local.services.schedule.add(Instant::now(), Task::RemoveReplaced(replaced));
-        }
-    }
-
-    fn wake_waiters(&self) {
-        let effects = std::mem::take(&mut *self.completed.lock());
-        effects.into_iter().for_each(complete);
-    }
-
-    fn on_sync_failed(&self, _: &io::Error) {
-        let Some(local) = self.replica.upgrade() else { return };
-        let effects = {
-            let Ok(mut state) = local.lock_to_close() else { return };
-            if !state.is_at(self) {
-                return;
-            }
-            state.replica.on_disk_failure()
-        };
-        effects.into_iter().for_each(complete);
     }
 }
 

@@ -48,6 +48,12 @@ impl ReplicationSettings {
         self.flush == FlushPolicy::Commit
     }
 
+    /// Whether large appends wait in memory for a direct write. That needs a sync before every acknowledgement. Replicated partitions use
+    /// the page cache, because a follower that returns would otherwise read from the disk while producers wait for it.
+    pub(crate) fn defers_writes(&self, replica_count: usize) -> bool {
+        self.always_syncs() && replica_count == 1
+    }
+
     pub(crate) fn rules(&self) -> PartitionConfig {
         PartitionConfig {
             durability: self.flush.durability(),

@@ -1,10 +1,9 @@
-//! The journal's background work: creates the file, syncs journaled segments, completes checkpoints, and erases.
+//! The journal's background work: syncs journaled segments, completes checkpoints, and erases.
 //!
 //! One worker runs the jobs in order. It issues one small I/O at a time, so that a commit never queues behind much of it.
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -12,14 +11,13 @@ use parking_lot::MutexGuard;
 
 use super::progress::{self, Progress};
 use super::ring::Ring;
-use super::{FILE_NAME, Journal, JournaledLog, NEW_FILE_NAME, Phase, State, recovery};
+use super::{Journal, JournaledLog, State};
 use crate::disk::{Disk, DiskFile};
-use crate::log_file::is_unsupported;
-use crate::{limits, meta_properties};
+use crate::limits;
 
 #[derive(Debug)]
 pub(super) enum Job {
-    /// The next step of creating the file.
+    /// Another attempt to create the file.
     Create,
     SyncSegment(Arc<dyn DiskFile>),
     SyncFileSystem,
@@ -38,17 +36,21 @@ pub(super) struct Checkpoint {
 
 impl JournaledLog {
     pub(super) fn sync_job(&mut self) -> Job {
-        self.unsynced_bytes = 0;
+        self.needs_sync = false;
         Job::SyncSegment(Arc::clone(&self.last_file))
     }
 }
 
 impl State {
-    /// Starts syncing the journaled segments once the journal is half full. At three quarters, one `syncfs` replaces many pending syncs.
-    pub(super) fn plan_checkpoint(&mut self, ring: &Ring) {
+    /// Starts syncing the journaled segments once the journal is half full. One `syncfs` replaces many pending syncs at three
+    /// quarters, and at once if flushes are slow.
+    pub(super) fn plan_checkpoint(&mut self, ring: &Ring, are_flushes_slow: bool) {
         self.used_percent = ring.used_percent();
         if self.used_percent >= progress::BEGIN_PERCENT && self.checkpoint.is_none() {
             self.queue_segment_syncs();
+            if are_flushes_slow && self.jobs.len() >= limits::EARLY_SYNCFS_FROM_LOGS {
+                self.replace_syncs_with_syncfs();
+            }
         } else if self.used_percent >= progress::SYNCFS_PERCENT && self.jobs.len() >= limits::SYNCFS_FROM_LOGS {
             self.replace_syncs_with_syncfs();
         } else {
@@ -67,7 +69,7 @@ impl State {
     }
 
     fn queue_segment_syncs(&mut self) {
-        let unsynced = self.logs.values_mut().filter(|log| log.unsynced_bytes > 0);
+        let unsynced = self.logs.values_mut().filter(|log| log.needs_sync);
         self.jobs.extend(unsynced.map(JournaledLog::sync_job));
     }
 
@@ -103,19 +105,6 @@ impl Journal {
             // On failure the directory is already offline.
             let _ = self.sync_file_system().and_then(|()| self.complete(checkpoint));
         }
-    }
-
-    /// Counts a sync that the journal would have saved. The file is created once those syncs have cost about as much as creating it.
-    pub(crate) fn count_small_sync(self: &Arc<Self>) {
-        let mut state = self.state.lock();
-        if let Phase::Unused(syncs) = state.phase {
-            state.phase = Phase::Unused(syncs + 1);
-            if syncs >= state.file_bytes / limits::JOURNAL_FILL_BYTES {
-                state.phase = Phase::Creating;
-                state.jobs.push_back(Job::Create);
-            }
-        }
-        self.start_worker(state);
     }
 
     /// Starts the worker thread if there are jobs. The thread exits when the queue is empty.
@@ -161,11 +150,12 @@ impl Journal {
         let started = Instant::now();
         // A failure takes the directory offline, after which no checkpoint completes.
         match job {
-            Job::Create => self.continue_creation(),
+            Job::Create => self.create(),
             Job::SyncSegment(file) => drop(self.sync_segment(&*file)),
             Job::SyncFileSystem => drop(self.sync_file_system()),
             Job::Complete(checkpoint) => {
-                let _ = self.sync_closed_segments().and_then(|()| self.complete(checkpoint));
+                let has_new_files = self.state.lock().logs.values().any(|log| log.new_files_end.is_some());
+                let _ = self.sync_remaining_files(has_new_files).and_then(|()| self.complete(checkpoint));
                 self.state.lock().checkpoint = None;
             }
             Job::Erase => return Some(self.continue_erasure()),
@@ -184,53 +174,5 @@ impl Journal {
             state.erasure.prune();
         }
         Ok(())
-    }
-
-    /// Runs one step of creating the journal. Nothing depends on the file yet, so after a failure the logs keep syncing their own files.
-    fn continue_creation(&self) {
-        let mut ring = self.ring.lock();
-        if self.state.lock().phase != Phase::Creating || self.disk.is_offline() {
-            return;
-        }
-        let dir = self.dir.display();
-        match self.creation_step(&mut ring) {
-            Ok(false) => self.state.lock().jobs.push_back(Job::Create),
-            Ok(true) => {
-                self.state.lock().phase = Phase::Open;
-                self.is_open.store(true, Ordering::Release);
-                tracing::info!(%dir, "created the journal for small appends");
-            }
-            Err(error) => {
-                *ring = None;
-                // A leftover file has no entries, and is removed at shutdown or at the next start.
-                let _ = recovery::remove(&*self.disk, &self.dir);
-                let mut state = self.state.lock();
-                state.phase = if is_unsupported(&error) { Phase::Off } else { Phase::Unused(0) };
-                if !std::mem::replace(&mut state.has_logged_fallback, true) {
-                    tracing::info!(%dir, "cannot create a journal, so each partition is synced separately: {error}");
-                }
-            }
-        }
-    }
-
-    /// Creates the file, fills a part of it, or activates it. Returns true when the journal is ready.
-    fn creation_step(&self, ring: &mut Option<Ring>) -> io::Result<bool> {
-        let path = self.dir.join(NEW_FILE_NAME);
-        let Some(ring) = ring else {
-            let file_bytes = self.state.lock().file_bytes;
-            let needed = file_bytes.saturating_mul(limits::JOURNAL_FREE_SPACE_FACTOR);
-            if self.disk.free_bytes(&self.dir)? < needed {
-                return Err(io::Error::other(format!("less than {needed} bytes are free")));
-            }
-            *ring = Some(Ring::create(&*self.disk, &path, file_bytes)?);
-            return Ok(false);
-        };
-        if !ring.fill()? {
-            return Ok(false);
-        }
-        self.disk.rename(&path, &self.dir.join(FILE_NAME))?;
-        self.disk.sync_dir(&self.dir)?;
-        meta_properties::set_journal_fence(&*self.disk, &self.dir, true)?;
-        Ok(true)
     }
 }

@@ -4,8 +4,10 @@
 
 use bytes::{Buf, BufMut, BytesMut};
 use dohle_protocol::batch::crc32c;
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{Offset, TopicId};
+use uuid::Uuid;
 
+use super::Folder;
 use crate::blocks::{self, BLOCK_BYTES};
 use crate::limits;
 use crate::log_dir::parse_log_dir;
@@ -14,13 +16,16 @@ pub(super) const BLOCK: u64 = BLOCK_BYTES as u64;
 pub(super) const HEADER_POSITIONS: [u64; 2] = [0, BLOCK];
 pub(super) const RING_POSITION: u64 = 2 * BLOCK;
 
-/// The first bytes of the header. The last one is the version of the format.
-const MAGIC: &[u8] = b"DOHLEJN0";
+/// The first bytes of the header, which the version of the format follows.
+const MAGIC: &[u8] = b"DOHLEJN";
+/// Version 0 differs only in that it has no creations, and smaller frames.
+const VERSION: u8 = b'1';
 const HEADER_BYTES: usize = 32;
 const FRAME_HEADER_BYTES: usize = 28;
 const CRC_BYTES: usize = 4;
 const APPEND: u8 = 1;
 const REVOKE: u8 = 2;
+const CREATE: u8 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
@@ -35,6 +40,7 @@ impl Header {
     pub(super) fn encode(&self) -> BytesMut {
         let mut out = aligned(BLOCK_BYTES);
         out.put_slice(MAGIC);
+        out.put_u8(VERSION);
         out.put_u64(self.id);
         out.put_u64(self.ring_bytes);
         out.put_u64(self.start);
@@ -43,6 +49,9 @@ impl Header {
 
     pub(super) fn decode(block: &[u8]) -> Option<Header> {
         let mut fields = unseal(block, HEADER_BYTES)?.strip_prefix(MAGIC)?;
+        if !(b'0'..=VERSION).contains(&fields.get_u8()) {
+            return None;
+        }
         let (id, ring_bytes, start) = (fields.get_u64(), fields.get_u64(), fields.get_u64());
         let is_valid = |number: u64| number.is_multiple_of(BLOCK) && number < 1 << 62;
         (ring_bytes > 0 && is_valid(ring_bytes) && is_valid(start)).then_some(Header { id, ring_bytes, start })
@@ -71,14 +80,18 @@ impl Frame {
         (FRAME_HEADER_BYTES + entry_bytes + CRC_BYTES).next_multiple_of(BLOCK_BYTES)
     }
 
-    pub(super) fn encode(&self, entries: &[u8]) -> BytesMut {
-        let mut out = aligned(Frame::size(self.entry_bytes));
+    /// The frame, followed by `zeros`.
+    pub(super) fn encode(&self, entries: &[u8], zeros: usize) -> BytesMut {
+        let length = Frame::size(self.entry_bytes) + zeros;
+        let mut out = aligned(length);
         out.put_u64(self.id);
         out.put_u64(self.lsn);
         out.put_u64(self.revocations_end);
         out.put_u32(self.entry_bytes as u32);
         out.put_slice(entries);
-        seal(out)
+        let mut out = seal(out);
+        out.resize(length, 0);
+        out
     }
 
     /// Reads a frame's header without verifying the checksum.
@@ -109,24 +122,42 @@ pub(super) enum Entry<'a> {
         position: u64,
         bytes: &'a [u8],
     },
-    /// Cancels the earlier appends to the log's segments up to and including `through`.
+    /// Precedes the first append to a segment whose name may not be durable.
+    Create { log: &'a str, segment: Offset, folder: Folder },
+    /// Cancels the earlier entries of the log's segments up to and including `through`.
     Revoke { log: &'a str, through: Offset },
 }
 
 impl<'a> Entry<'a> {
+    /// The log and the segment that the entry names.
+    pub(super) fn subject(&self) -> (&'a str, Offset) {
+        match *self {
+            Entry::Append { log, segment, .. } | Entry::Create { log, segment, .. } => (log, segment),
+            Entry::Revoke { log, through } => (log, through),
+        }
+    }
+
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        let (kind, log, segment) = match *self {
-            Entry::Append { log, segment, .. } => (APPEND, log, segment),
-            Entry::Revoke { log, through } => (REVOKE, log, through),
-        };
-        out.put_u8(kind);
+        let (log, segment) = self.subject();
+        out.put_u8(match self {
+            Entry::Append { .. } => APPEND,
+            Entry::Create { .. } => CREATE,
+            Entry::Revoke { .. } => REVOKE,
+        });
         out.put_u16(log.len() as u16);
         out.put_slice(log.as_bytes());
         out.put_i64(segment.0);
-        if let Entry::Append { position, bytes, .. } = *self {
-            out.put_u64(position);
-            out.put_u32(bytes.len() as u32);
-            out.put_slice(bytes);
+        match *self {
+            Entry::Append { position, bytes, .. } => {
+                out.put_u64(position);
+                out.put_u32(bytes.len() as u32);
+                out.put_slice(bytes);
+            }
+            Entry::Create { folder, .. } => {
+                out.put_u128(folder.topic_id.0.as_u128());
+                out.put_u8(folder.has_durable_mark.into());
+            }
+            Entry::Revoke { .. } => {}
         }
     }
 
@@ -147,6 +178,13 @@ impl<'a> Entry<'a> {
                     position,
                     bytes,
                 })
+            }
+            CREATE => {
+                let folder = Folder {
+                    topic_id: TopicId(Uuid::from_u128(input.try_get_u128().ok()?)),
+                    has_durable_mark: input.try_get_u8().ok()? == 1,
+                };
+                Some(Entry::Create { log, segment, folder })
             }
             REVOKE => Some(Entry::Revoke { log, through: segment }),
             _ => None,
@@ -194,14 +232,21 @@ mod tests {
         fn a_frame_round_trips_and_detects_any_flipped_bit(
             bytes in prop::collection::vec(any::<u8>(), 0..200),
             (segment, position, at) in any::<(i64, u64, usize)>(),
+            folder in any::<Option<(u128, bool)>>(),
         ) {
-            let entry = Entry::Append { log: "a.b-7", segment: Offset(segment), position, bytes: &bytes };
+            let (log, segment) = ("a.b-7", Offset(segment));
+            let entry = match folder {
+                Some((id, has_durable_mark)) => {
+                    Entry::Create { log, segment, folder: Folder { topic_id: TopicId(Uuid::from_u128(id)), has_durable_mark } }
+                }
+                None => Entry::Append { log, segment, position, bytes: &bytes },
+            };
             let mut entries = Vec::new();
             entry.encode(&mut entries);
             prop_assert_eq!(Entry::decode(&mut &entries[..at % entries.len()]), None);
 
             let frame = Frame { id: 1, lsn: 2, revocations_end: 3, entry_bytes: entries.len() };
-            let mut encoded = frame.encode(&entries);
+            let mut encoded = frame.encode(&entries, 0);
             prop_assert_eq!(Frame::peek(&encoded), Some(frame));
             prop_assert_eq!(Entry::decode(&mut frame.entries(&encoded).unwrap()), Some(entry));
 

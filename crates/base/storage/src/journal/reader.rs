@@ -64,22 +64,15 @@ impl Reader {
         self.header.ring_bytes
     }
 
-    /// Calls `visit` with the log, segment, position and bytes of each append to replay, oldest first.
-    pub(super) fn for_each_append(&mut self, mut visit: impl FnMut(&str, Offset, u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
+    /// Calls `visit` with each entry that was not revoked, oldest first.
+    pub(super) fn for_each_entry(&mut self, mut visit: impl FnMut(Entry<'_>) -> io::Result<()>) -> io::Result<()> {
         let mut rest = self.replayable.clone();
         while let Some((frame, entries)) = self.next_frame(&mut rest)? {
             for (id, entry) in self.decode(frame, &entries)? {
-                if let Entry::Append {
-                    log,
-                    segment,
-                    position,
-                    bytes,
-                } = entry
-                {
-                    let mut revocations = self.revocations.get(log).into_iter().flatten();
-                    if !revocations.any(|(at, through)| id < *at && segment <= *through) {
-                        visit(log, segment, position, bytes)?;
-                    }
+                let (log, segment) = entry.subject();
+                let mut revocations = self.revocations.get(log).into_iter().flatten();
+                if !revocations.any(|(at, through)| id <= *at && segment <= *through) {
+                    visit(entry)?;
                 }
             }
         }

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use dohle_protocol::id::Offset;
 
+use super::format::Entry;
 use super::reader::Reader;
-use super::{FILE_NAME, NEW_FILE_NAME};
+use super::{FILE_NAME, Folder, NEW_FILE_NAME};
 use crate::dir_disk::RESERVE;
 use crate::disk::{self, Disk, DiskFile};
 use crate::log_dir::LogDir;
@@ -95,9 +96,10 @@ pub fn incomplete_segments(disk: &dyn Disk, dir: &Path, segments: &[PathBuf]) ->
         return Ok(incomplete);
     }
     let files: BTreeMap<_, _> = segments.iter().map(|path| (path, disk.file(path.clone()))).collect();
-    Reader::open(disk.file(path))?.for_each_append(|log, segment, position, bytes| {
-        let path = segment_path(dir, log, segment);
-        if let Some(file) = files.get(&path)
+    Reader::open(disk.file(path))?.for_each_entry(|entry| {
+        let path = segment_path(dir, entry.subject());
+        if let Entry::Append { position, bytes, .. } = entry
+            && let Some(file) = files.get(&path)
             && file.read_at(position, bytes.len())? != bytes
         {
             incomplete.insert(path);
@@ -162,7 +164,7 @@ fn refuse(dir: &Path, problem: Option<&str>, mode: ReplayMode) -> io::Result<()>
     Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
-fn segment_path(dir: &Path, log: &str, segment: Offset) -> PathBuf {
+fn segment_path(dir: &Path, (log, segment): (&str, Offset)) -> PathBuf {
     dir.join(log).join(file_name::of(segment, file_name::LOG))
 }
 
@@ -180,82 +182,136 @@ fn find_log_dir<'a>(disk: &dyn Disk, dir: &'a Path, siblings: &'a [PathBuf], log
 /// Writes the journaled appends to their segments, and syncs the segments.
 fn apply(disk: &dyn Disk, dir: &Path, siblings: &[PathBuf], reader: &mut Reader, mode: ReplayMode) -> io::Result<Replayed> {
     disk.watch_file_system(dir)?;
-    let mut files: BTreeMap<PathBuf, (Arc<dyn DiskFile>, u64)> = BTreeMap::new();
-    let mut skipped = BTreeMap::new();
-    let mut restored_bytes = 0;
-    // An append may lie beyond the end of its segment only if part of the journal is corrupt. Log recovery then reports the hole.
-    let hole_max = reader.corrupt_at.map_or(0, |_| reader.ring_bytes());
-    let mut restore = |path: &Path, position: u64, bytes: &[u8]| {
-        if !files.contains_key(path)
-            && let Some(length) = disk.len(path)?
-        {
-            files.insert(path.to_owned(), (disk.file(path.to_owned()), length));
+    let mut replay = Replay {
+        disk,
+        dir,
+        mode,
+        hole_max: reader.corrupt_at.map_or(0, |_| reader.ring_bytes()),
+        files: BTreeMap::new(),
+        new_files: BTreeSet::new(),
+        skipped: BTreeMap::new(),
+        restored_bytes: 0,
+    };
+    let mut log_dirs = BTreeMap::new();
+    reader.for_each_entry(|entry| {
+        let (log, _) = entry.subject();
+        let log_dir = log_dirs
+            .entry(log.to_owned())
+            .or_insert_with(|| find_log_dir(disk, dir, siblings, log));
+        let path = segment_path(log_dir, entry.subject());
+        let result = match entry {
+            Entry::Append { position, bytes, .. } => replay.append(&path, position, bytes),
+            Entry::Create { segment, folder, .. } => replay.create(&path, segment, folder),
+            Entry::Revoke { .. } => Ok(()),
+        };
+        result.or_else(|error| replay.skip_or_fail(&path, error))
+    })?;
+    replay.finish()
+}
+
+struct Replay<'a> {
+    disk: &'a dyn Disk,
+    dir: &'a Path,
+    mode: ReplayMode,
+    /// An append may lie beyond the end of its segment only if part of the journal is corrupt. Log recovery then reports the hole.
+    hole_max: u64,
+    /// The segments that have had entries, with their lengths.
+    files: BTreeMap<PathBuf, (Arc<dyn DiskFile>, u64)>,
+    /// The segments whose folders may have new files.
+    new_files: BTreeSet<PathBuf>,
+    /// A warning for each segment that could not be completed.
+    skipped: BTreeMap<PathBuf, String>,
+    restored_bytes: u64,
+}
+
+impl Replay<'_> {
+    fn create(&mut self, path: &Path, segment: Offset, folder: Folder) -> io::Result<()> {
+        let log = path.parent().expect("a segment lies in a folder");
+        if folder.may_be(self.disk, log) && with_space(self.disk, self.dir, || folder.restore(self.disk, log, segment))? {
+            self.new_files.insert(path.to_owned());
         }
-        let Some((file, length)) = files.get_mut(path).filter(|(_, length)| position <= *length + hole_max) else {
+        Ok(())
+    }
+
+    fn append(&mut self, path: &Path, position: u64, bytes: &[u8]) -> io::Result<()> {
+        if !self.files.contains_key(path)
+            && let Some(length) = self.disk.len(path)?
+        {
+            self.files.insert(path.to_owned(), (self.disk.file(path.to_owned()), length));
+        }
+        let Some((file, length)) = self.files.get_mut(path).filter(|(_, length)| position <= *length + self.hole_max) else {
             return Err(io::Error::new(io::ErrorKind::NotFound, "it is missing or truncated"));
         };
         let stored = file.read_at(position, bytes.len()).unwrap_or_default();
-        if !path.starts_with(dir) && stored.iter().zip(bytes).any(|(stored, byte)| stored != byte && *stored != 0) {
+        if !path.starts_with(self.dir) && stored.iter().zip(bytes).any(|(stored, byte)| stored != byte && *stored != 0) {
             // Set the length to zero, so that later journal entries are not written to this file either.
             *length = 0;
             return Err(io::Error::new(io::ErrorKind::NotFound, "it belongs to another copy of the log"));
         }
         if stored != bytes {
-            restored_bytes += bytes.len() as u64;
+            self.restored_bytes += bytes.len() as u64;
         }
         *length = (*length).max(position + bytes.len() as u64);
         // Write even if the bytes match: after a failed sync, the page cache may hold data that the disk lacks.
-        write(disk, dir, &**file, position, bytes)
-    };
-    // A removed or truncated segment affects only its own partition, whose recovery reports the loss.
-    let mut skip_or_fail = |path: &Path, error: io::Error| {
+        with_space(self.disk, self.dir, || file.write_at(position, bytes))
+    }
+
+    /// A removed or truncated segment affects only its own partition, whose recovery reports the loss.
+    fn skip_or_fail(&mut self, path: &Path, error: io::Error) -> io::Result<()> {
         let message = format!("{}: {error}", path.display());
-        if mode == ReplayMode::Strict && error.kind() != io::ErrorKind::NotFound {
+        if self.mode == ReplayMode::Strict && error.kind() != io::ErrorKind::NotFound {
             return Err(io::Error::new(error.kind(), message));
         }
-        skipped.insert(path.to_owned(), format!("{message}; skipped its records in the journal"));
+        let warning = format!("{message}; skipped its records in the journal");
+        self.skipped.insert(path.to_owned(), warning);
         Ok(())
-    };
-    let mut log_dirs = BTreeMap::new();
-    reader.for_each_append(|log, segment, position, bytes| {
-        let log_dir = log_dirs
-            .entry(log.to_owned())
-            .or_insert_with(|| find_log_dir(disk, dir, siblings, log));
-        let path = segment_path(log_dir, log, segment);
-        restore(&path, position, bytes).or_else(|error| skip_or_fail(&path, error))
-    })?;
-    let syncs_all = files.len() >= limits::SYNCFS_FROM_LOGS && mode == ReplayMode::Strict;
-    if syncs_all {
-        disk.sync_file_system(dir)?;
     }
-    for (path, (file, _)) in &files {
-        if !syncs_all || !path.starts_with(dir) || path.parent().is_some_and(|log| disk.is_link(log)) {
-            file.sync_data().or_else(|error| skip_or_fail(path, error))?;
+
+    fn finish(mut self) -> io::Result<Replayed> {
+        let disk = self.disk;
+        let files = std::mem::take(&mut self.files);
+        let syncs_all = files.len() >= limits::SYNCFS_FROM_LOGS && self.mode == ReplayMode::Strict;
+        if syncs_all {
+            disk.sync_file_system(self.dir)?;
         }
-    }
-    for log in skipped.keys().filter_map(|path| path.parent()) {
-        // The checkpoints may be older than the skipped records, so without this marker the replica would not notice their loss.
-        let noted = unless_deleted(disk.replace(&log.join(file_name::RECORDS_LOST), b"0\n"));
-        if mode == ReplayMode::Strict {
-            noted?;
+        for (path, (file, _)) in &files {
+            let log = path.parent().expect("a segment lies in a folder");
+            if syncs_all && path.starts_with(self.dir) && !disk.is_link(log) {
+                continue;
+            }
+            let mut synced = file.sync_data();
+            if self.new_files.contains(path) {
+                let metadata = disk.file(log.join(file_name::PARTITION_METADATA));
+                synced = synced
+                    .and_then(|()| unless_deleted(metadata.sync_data()))
+                    .and_then(|_| disk.sync_dir(log));
+            }
+            synced.or_else(|error| self.skip_or_fail(path, error))?;
         }
+        for log in self.skipped.keys().filter_map(|path| path.parent()) {
+            // The checkpoints may be older than the skipped records, so without this marker the replica would not notice their loss.
+            let noted = unless_deleted(disk.replace(&log.join(file_name::RECORDS_LOST), b"0\n"));
+            if self.mode == ReplayMode::Strict {
+                noted?;
+            }
+        }
+        Ok(Replayed {
+            segments: files.len(),
+            restored_bytes: self.restored_bytes,
+            warnings: self.skipped.into_values().collect(),
+        })
     }
-    Ok(Replayed {
-        segments: files.len(),
-        restored_bytes,
-        warnings: skipped.into_values().collect(),
-    })
 }
 
-/// Writes to a segment. On a full disk, removes the reserve and the logs of deleted partitions, and retries.
-fn write(disk: &dyn Disk, dir: &Path, file: &dyn DiskFile, position: u64, bytes: &[u8]) -> io::Result<()> {
-    match file.write_at(position, bytes) {
+/// Runs `write`. On a full disk, removes the reserve and the logs of deleted partitions, and retries.
+fn with_space<T>(disk: &dyn Disk, dir: &Path, write: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    match write() {
         Err(error) if TransientError::of(&error) == Some(TransientError::DiskSpace) => {
             // Report the error, so that the directory allocates its reserve again later.
             disk.report(&error);
             disk::remove_unneeded(disk, &dir.join(RESERVE));
             LogDir::remove_deleted(disk, dir);
-            file.write_at(position, bytes)
+            write()
         }
         result => result,
     }

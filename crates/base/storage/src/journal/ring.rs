@@ -18,8 +18,8 @@ pub(super) struct Ring {
     header: Header,
     end: u64,
     revocations_end: u64,
-    /// How many bytes of the new file have been filled with zeros.
-    filled_bytes: u64,
+    /// The blocks before this LSN have been written at least once.
+    filled_end: u64,
     /// The LSN of the blocks that were last reserved for zeros.
     zeros_lsn: Option<u64>,
 }
@@ -34,21 +34,17 @@ pub(super) struct Zeros {
 
 impl Zeros {
     pub(super) fn write(&self) -> io::Result<()> {
-        write_zeros(&*self.file, self.position, self.length)
+        let mut zeros = format::aligned(self.length as usize);
+        zeros.resize(self.length as usize, 0);
+        self.file.write_at(self.position, &zeros)
     }
 }
 
-fn write_zeros(file: &dyn WriteThroughFile, position: u64, length: u64) -> io::Result<()> {
-    let mut zeros = format::aligned(length as usize);
-    zeros.resize(length as usize, 0);
-    file.write_at(position, &zeros)
-}
-
 impl Ring {
-    /// Allocates the file. It has to be filled before the first append.
+    /// Allocates the file, and makes it durable as an empty journal.
     pub(super) fn create(disk: &dyn Disk, path: &Path, file_bytes: u64) -> io::Result<Ring> {
         let file_bytes = file_bytes / BLOCK * BLOCK;
-        Ok(Ring {
+        let mut ring = Ring {
             file: disk.create_write_through(path, file_bytes)?.into(),
             header: Header {
                 id: Uuid::new_v4().as_u64_pair().1,
@@ -57,21 +53,14 @@ impl Ring {
             },
             end: 0,
             revocations_end: 0,
-            filled_bytes: 0,
+            filled_end: 0,
             zeros_lsn: None,
-        })
-    }
-
-    /// Writes zeros to the next part of the file, and returns true once it is complete. The first write to a block changes the file
-    /// system's metadata, which would cost each commit further device writes.
-    pub(super) fn fill(&mut self) -> io::Result<bool> {
-        let length = limits::JOURNAL_FILL_BYTES.min(RING_POSITION + self.header.ring_bytes - self.filled_bytes);
-        if length == 0 {
-            return self.write_header(self.header).map(|()| true);
-        }
-        write_zeros(&*self.file, self.filled_bytes, length)?;
-        self.filled_bytes += length;
-        Ok(false)
+        };
+        let file = disk.file(path.to_owned());
+        file.set_len(file_bytes)?;
+        file.sync_data()?;
+        ring.write_header(ring.header)?;
+        Ok(ring)
     }
 
     /// The log sequence number of the next write: the number of bytes written to the journal so far.
@@ -115,7 +104,11 @@ impl Ring {
             "a live frame is never erased"
         );
         let lap_start = (freed.end - 1) / self.header.ring_bytes * self.header.ring_bytes;
-        let lsn = freed.end.saturating_sub(limits::JOURNAL_FILL_BYTES).max(freed.start).max(lap_start);
+        let lsn = freed
+            .end
+            .saturating_sub(limits::JOURNAL_ERASE_BYTES)
+            .max(freed.start)
+            .max(lap_start);
         self.zeros_lsn = Some(lsn);
         Zeros {
             file: Arc::clone(&self.file),
@@ -144,14 +137,25 @@ impl Ring {
             revocations_end: self.revocations_end,
             entry_bytes: entries.len(),
         };
-        let bytes = frame.encode(entries);
+        let end = self.end + Frame::size(entries.len()) as u64;
+        let bytes = frame.encode(entries, self.fill_after(end));
         let (position, length) = self.header.locate(self.end, bytes.len());
         self.file.write_at(position, &bytes[..length])?;
         if length < bytes.len() {
             self.file.write_at(RING_POSITION, &bytes[length..])?;
         }
-        self.end += bytes.len() as u64;
+        self.end = end;
         Ok(())
+    }
+
+    /// The number of zeros to write after a frame that ends at the LSN `end`. The first write to a block changes the file system's
+    /// metadata, which takes further flushes. So a write that pays for those also prepares the blocks of the next ones.
+    fn fill_after(&mut self, end: u64) -> usize {
+        if end <= self.filled_end || end >= self.header.ring_bytes {
+            return 0;
+        }
+        self.filled_end = self.header.ring_bytes.min(end + limits::JOURNAL_FILL_BYTES);
+        (self.filled_end - end) as usize
     }
 
     /// Frees the journal before the position `lsn`. The segments of those entries have been synced.

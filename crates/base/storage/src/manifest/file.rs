@@ -24,6 +24,8 @@ pub(crate) struct ManifestFile {
     latest: u64,
     /// Set while the next sync has to rewrite the list of segments. The updates up to this number lack the latest change.
     outdated_through: Option<u64>,
+    /// Whether the stored list lacks more than segments that a recovery would find by itself.
+    is_required: bool,
     /// No stored or pending manifest describes the records from this offset on.
     covered_end: Offset,
     /// The checksum of the manifest with which the log was opened, until the first update.
@@ -59,7 +61,15 @@ pub struct ManifestUpdate {
 }
 
 impl ManifestFile {
+    /// The manifest of a log that has to be imported.
     pub(crate) fn absent() -> ManifestFile {
+        ManifestFile {
+            is_required: true,
+            ..ManifestFile::of_new_log()
+        }
+    }
+
+    pub(crate) fn of_new_log() -> ManifestFile {
         ManifestFile {
             outdated_through: Some(0),
             ..ManifestFile::default()
@@ -86,6 +96,7 @@ impl ManifestFile {
             })),
             latest: 0,
             outdated_through: is_first_outdated.then_some(0),
+            is_required: is_first_outdated,
             covered_end: covered_end(&first).max(covered_end(current)),
             opened_crc: current
                 .encode()
@@ -104,7 +115,18 @@ impl ManifestFile {
         self.outdated_through.is_some()
     }
 
+    /// Whether the manifest must be rewritten before further records count as durable.
+    pub(crate) fn is_required(&self) -> bool {
+        self.is_required
+    }
+
     pub(crate) fn mark_outdated(&mut self) {
+        self.mark_rolled();
+        self.is_required = true;
+    }
+
+    /// Marks the manifest as outdated by a new segment that continues the log.
+    pub(crate) fn mark_rolled(&mut self) {
         self.outdated_through = Some(self.latest);
     }
 
@@ -148,6 +170,7 @@ impl ManifestFile {
     /// Records that a sync of the whole log has written `update`.
     pub(crate) fn on_synced(&mut self, update: &ManifestUpdate) {
         self.outdated_through.take_if(|through| *through < update.number);
+        self.is_required &= self.is_outdated();
     }
 
     /// Records that the latest update, which holds `manifest`, is durable.

@@ -266,11 +266,11 @@ impl PartitionLog {
     }
 
     /// Writes `batches`, whose encoded form is `bytes`. Returns whether that rolled a segment.
-    fn write(&mut self, batches: &[AssignedBatch], bytes: &[u8], now_ms: i64) -> Result<bool, AppendError> {
+    fn write(&mut self, batches: &[AssignedBatch], bytes: &Bytes, now_ms: i64) -> Result<bool, AppendError> {
         let rolled = self.roll_for(batches, bytes.len(), now_ms)?;
         let headers = batches.iter().map(|(batch, _)| &batch.header);
         self.announce_gaps(headers.clone())?;
-        let appended = self.segments.active().append(bytes, headers, self.write_buffers.as_ref());
+        let appended = self.segments.active().append(bytes, headers, self.direct_write_buffers());
         appended.map_err(|failure| match failure {
             AppendFailure::Refused(source) => self.error("appending to", source),
             AppendFailure::Torn(source) => self.torn_by("appending to", source),
@@ -399,9 +399,14 @@ impl PartitionLog {
         {
             self.dir.remove(old.base_offset(), file_name::RESUME);
         }
-        self.durability.on_name_change();
+        if base_offset == self.log_end {
+            self.durability.on_journaled_name();
+        } else {
+            // A recovery would end the log at this gap, unless the manifest lists both segments.
+            self.durability.on_name_change();
+        }
         self.gaps.close();
-        self.manifest.mark_outdated();
+        self.manifest.mark_rolled();
         self.rolled_at_ms = now_ms;
         Ok(())
     }

@@ -43,7 +43,12 @@ impl PartitionLog {
             unless_deleted(disk.remove_file(&path))?;
             DurableMark::Removing
         };
-        self.durability.on_name_change();
+        if is_set && self.log_end == Offset::ZERO && !self.manifest.exists() {
+            // The journal gets the mark with the log's first record.
+            self.durability.on_journaled_name();
+        } else {
+            self.durability.on_name_change();
+        }
         Ok(())
     }
 

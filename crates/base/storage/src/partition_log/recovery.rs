@@ -383,6 +383,7 @@ fn create(disk: Arc<dyn Disk>, dir: &Path, identity: LogIdentity, config: Arc<Lo
     let segments = SegmentList::create(&dir, Offset::ZERO, config.index_interval_bytes)?;
     let mut log = PartitionLog::of_segments(dir, segments, identity, config, now_ms);
     log.durability = Durability::of_new_log();
+    log.manifest = ManifestFile::of_new_log();
     log.dir.disk().create_file(&log.dir.path().join(file_name::MANIFEST_GUARD))?;
     log.dir.write_metadata(log.identity.topic_id)?;
     Ok(log)

@@ -112,6 +112,9 @@ impl PartitionLog {
     }
 
     fn withdraw_manifest(&mut self) -> Result<(), SyncError> {
+        // A replay of the journal must not take this for a log that was never synced.
+        let revoked = self.revoke_journaled(self.segments.len() - 1);
+        revoked.map_err(|error| SyncError::Failed(error.source))?;
         if !self.durability.are_epochs_synced() {
             // Without a manifest, the next start would trust the outdated leader epoch checkpoint. A missing checkpoint is safe.
             disk::remove_unneeded(&**self.dir.disk(), &self.epoch_checkpoint().0);

@@ -20,10 +20,11 @@ use crate::journal::directory::{Directory, Partition};
 
 pub(super) type Fallible<T = ()> = Result<T, Box<dyn Error>>;
 
-/// The kind of log under test. All but `New` begin with two synced segments, an aborted and an open transaction, and an unsynced record.
+/// The kind of log under test. All but the new ones begin with two synced segments, an aborted and an open transaction, and an unsynced record.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Kind {
     New,
+    NewJournaled,
     Journaled,
     Compacted,
     Tiered,
@@ -41,6 +42,8 @@ pub(super) enum Action {
     Commit,
     /// Runs one step of the committer, so that the next action meets a sync in progress.
     BeginCommit,
+    /// Commits through the journal if that is possible, and starts no background sync.
+    JournalOnly,
     Checkpoint,
     /// Removes the last three batches.
     Truncate,
@@ -65,7 +68,8 @@ impl Kind {
         use Action::*;
         let own: &[Action] = match self {
             Kind::New => &[Recreate, Expire],
-            Kind::Journaled => &[Recreate, Expire, DeleteRecords, StartAhead],
+            Kind::NewJournaled => &[Recreate, Expire, JournalOnly],
+            Kind::Journaled => &[Recreate, Expire, DeleteRecords, StartAhead, JournalOnly],
             Kind::Compacted => &[Compact, StartAhead],
             Kind::Tiered => &[Offload, StartAhead],
         };
@@ -96,9 +100,11 @@ impl Kind {
         };
         let path = directory.dir.partition_dir(&identity.topic, identity.partition);
         let mut log = PartitionLog::open(directory.dir.disk().clone(), path, identity, Arc::new(self.config()), state, NOW_MS)?;
-        if self == Kind::Journaled {
+        if matches!(self, Kind::Journaled | Kind::NewJournaled) {
             log.attach_journal(directory.dir.journal());
             log.set_journaled(true);
+            directory.disk.sync_dir(directory.dir.path())?;
+            log.on_parent_synced();
         }
         log.set_tiered(Offset::ZERO..Offset(expected.tiered_end));
         Ok(Arc::new(Partition {
@@ -128,7 +134,7 @@ impl Subject {
             ..Expected::default()
         };
         let mut subject = Subject::recover(kind, &FaultyDisk::new(), &expected)?;
-        if kind != Kind::New {
+        if !matches!(kind, Kind::New | Kind::NewJournaled) {
             for action in [
                 Append, Abort, Commit, Roll, Elect, Abort, Commit, Append, Commit, Roll, Append, Commit, Checkpoint,
             ] {
@@ -196,7 +202,7 @@ impl Subject {
         self.disk.interrupt(operations, u64::MAX);
         self.perform(action)?;
         if !self.disk.was_interrupted() {
-            let synced = self.log().recovery_point().0;
+            let synced = self.log().durable_end().0;
             if matches!(action, Action::Commit | Action::Restart) {
                 assert_eq!(synced, self.expected.current.end);
                 self.expected.undone.clear();
@@ -229,6 +235,13 @@ impl Subject {
             Action::Commit | Action::BeginCommit => {
                 self.directory().committer.enqueue(self.partition().clone());
                 while self.directory().steps.run(0) && action == Action::Commit {}
+            }
+            Action::JournalOnly => {
+                let mut log = self.log();
+                if let Some(target) = log.take_journal_target(1) {
+                    target.sync(&self.disk)?;
+                    log.on_synced(&target);
+                }
             }
             Action::Checkpoint => self.checkpoint()?,
             Action::Truncate => {

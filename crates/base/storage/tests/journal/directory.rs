@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fmt, io};
 
 use dohle_protocol::id::{BrokerId, Offset, PartitionIndex};
@@ -30,6 +31,15 @@ impl Steps {
         let step = choice.checked_rem(steps.len()).map(|at| steps.remove(at));
         drop(steps);
         step.map(|step| step()).is_some()
+    }
+
+    /// Runs the step that was deferred last, so that a sync goes on while the background work that it has queued waits.
+    pub(crate) fn run_newest(&self) -> bool {
+        self.run(self.len().saturating_sub(1))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.lock().len()
     }
 }
 
@@ -61,7 +71,7 @@ impl Partition {
 
     pub(crate) fn is_durable(&self) -> bool {
         let log = self.log.lock();
-        log.recovery_point() == log.log_end_offset()
+        log.durable_end() == log.log_end_offset()
     }
 }
 
@@ -80,6 +90,10 @@ impl Syncable for Partition {
 
     fn take_journal_target(&self, logs_in_write: usize) -> Option<SyncTarget> {
         self.log.lock().take_journal_target(logs_in_write)
+    }
+
+    fn take_background_target(&self) -> Option<SyncTarget> {
+        self.log.lock().take_background_target()
     }
 
     fn on_synced(&self, target: &SyncTarget) {
@@ -121,8 +135,11 @@ impl Directory {
     pub(crate) fn with_partitions(count: usize) -> (Directory, Vec<Arc<Partition>>) {
         let directory = Directory::start(&FaultyDisk::new()).unwrap();
         let partitions: Vec<_> = (0..count).map(|index| directory.open(index)).collect();
-        directory.commit(&partitions, "a");
-        directory.commit(&partitions, "b");
+        for partition in &partitions {
+            put(&partition.log, "key", "a");
+            put(&partition.log, "key", "b");
+            partition.log.lock().sync().unwrap();
+        }
         assert!(directory.dir.journal().is_open());
         (directory, partitions)
     }
@@ -145,6 +162,17 @@ impl Directory {
             log: Mutex::new(log),
             state: SyncState::default(),
         }))
+    }
+
+    pub(crate) fn set_flush_time(&self, milliseconds: u64) {
+        (0..5).for_each(|_| self.dir.journal().record_write_time(0, Duration::from_millis(milliseconds)));
+    }
+
+    /// Syncs the name of a new log's folder, as a broker does.
+    pub(crate) fn sync_folder(&self, partition: &Partition) -> io::Result<()> {
+        self.disk.sync_dir(Path::new(DATA))?;
+        partition.log.lock().on_parent_synced();
+        Ok(())
     }
 
     /// Appends `value` to each partition, and runs the syncs and the resulting background jobs.

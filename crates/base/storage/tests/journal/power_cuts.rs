@@ -25,6 +25,8 @@ enum Action {
     Step(usize),
     Drain,
     Roll,
+    /// Lets the journal take the first records of a new log.
+    SyncFolder,
     Truncate(i64),
     /// Deletes the records up to this many offsets before the recovery point, and then applies retention.
     DeleteRecords(i64),
@@ -41,7 +43,8 @@ fn action() -> impl Strategy<Value = Action> {
         30 => (0u8..4, bytes).prop_map(|(key, bytes)| Action::Append { key, bytes }),
         30 => (0usize..6).prop_map(Action::Step),
         15 => Just(Action::Drain),
-        2 => Just(Action::Roll),
+        4 => Just(Action::Roll),
+        8 => Just(Action::SyncFolder),
         2 => (1i64..5).prop_map(Action::Truncate),
         1 => (0i64..2).prop_map(Action::DeleteRecords),
         2 => Just(Action::Compact),
@@ -61,7 +64,7 @@ fn config(index: usize) -> LogConfig {
 struct Model {
     index: usize,
     partition: Arc<Partition>,
-    /// The live records, which must survive if they are below the recovery point.
+    /// The live records, which must survive if they are below the durable end.
     records: BTreeSet<Entry>,
     /// The records that are being removed, and may or may not survive. No other record may survive.
     removing: BTreeSet<Entry>,
@@ -77,8 +80,12 @@ impl Model {
         if self.is_deleted {
             Offset::ZERO
         } else {
-            self.partition.log.lock().recovery_point()
+            self.partition.log.lock().durable_end()
         }
+    }
+
+    fn recovery_point(&self) -> Offset {
+        self.durable_end().min(self.partition.log.lock().recovery_point())
     }
 
     fn run(&mut self, directory: &Directory, action: Action, number: usize) -> Result<(), Box<dyn Error>> {
@@ -98,6 +105,7 @@ impl Model {
             Action::Drain => directory.committer.drain(),
             Action::Erase => directory.dir.journal().erase_deleted(),
             Action::Roll => log.lock().roll(NOW_MS)?,
+            Action::SyncFolder => directory.sync_folder(&partition)?,
             Action::Truncate(count) if end - count >= start => {
                 self.remove(|record| record.0 >= end.0 - count);
                 log.lock().truncate_to(end - count)?;
@@ -112,7 +120,7 @@ impl Model {
             }
             Action::Compact if config(self.index).compact => {
                 let all = self.records.clone();
-                let durable = self.durable_end().0;
+                let durable = self.recovery_point().0;
                 self.remove(|old| all.iter().any(|new| new.1 == old.1 && old.0 < new.0 && new.0 < durable));
                 try_clean(log, NOW_MS, LIMITS).transpose()?;
                 self.records = entries(log).into_iter().collect();
@@ -134,7 +142,7 @@ impl Model {
 
     fn check(&self, restarted: &Directory) {
         let durable_end = self.durable_end();
-        let partition = restarted.open_with(self.index, config(self.index), durable_end).unwrap();
+        let partition = restarted.open_with(self.index, config(self.index), self.recovery_point()).unwrap();
         assert!(!partition.log.lock().has_damage());
         let found: BTreeSet<Entry> = entries(&partition.log).into_iter().collect();
         let lost = self.records.difference(&found).find(|record| record.0 < durable_end.0);

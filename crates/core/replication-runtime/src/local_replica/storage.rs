@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dohle_metadata::topic_name;
 use dohle_protocol::id::{LeaderEpoch, Offset};
-use dohle_replication::{Acks, AppendFailure, Appended, CheckpointReason, EpochEnd, LogEnd, ReplicaLog, Truncation, WriteError};
+use dohle_replication::{AppendFailure, Appended, CheckpointReason, EpochEnd, LogEnd, ReplicaLog, Truncation, WriteError};
 use dohle_service::{bulk, clock};
 use dohle_storage::{
     AppendContext, AppendError, AppendInfo, AppendOrigin, LogError, PartitionLog, PendingBatch, ReadView, epoch_cache, with_inline_writes,
@@ -86,9 +86,9 @@ impl ReplicaStorage {
         self.log.set_journaled(self.flush == FlushPolicy::Commit);
     }
 
-    /// Lets large appends stay in memory until their sync, if every commit needs one. Call it when settings or replicas change.
-    pub(super) fn defer_writes_if_safe(&mut self) {
-        if self.settings.always_syncs() {
+    /// Lets large appends stay in memory until their sync, if the settings allow it. Call it when settings or replicas change.
+    pub(super) fn start_deferring_writes(&mut self, replica_count: usize) {
+        if self.settings.defers_writes(replica_count) {
             self.log.defer_writes(Arc::clone(&self.services.write_buffers));
         }
     }
@@ -112,7 +112,7 @@ impl ReplicaStorage {
 
     /// Whether as many records are unsynced as the flush policy allows, or the log needs its first sync.
     pub(super) fn has_records_to_flush(&self) -> bool {
-        let unsynced = self.log.log_end_offset() - self.log.recovery_point();
+        let unsynced = self.log.log_end_offset() - self.log.durable_end();
         matches!(self.flush, FlushPolicy::Interval { records_max, .. } if unsynced >= records_max) || self.nears_first_roll()
     }
 
@@ -120,7 +120,7 @@ impl ReplicaStorage {
     /// Otherwise the roll would store it, and wait for the disk under the partition's lock.
     fn nears_first_roll(&self) -> bool {
         let bytes_min = u64::from(self.log.config().segment_bytes / 2).max(limits::FIRST_SYNC_BYTES_MIN);
-        self.log.recovery_point() == Offset::ZERO && self.log.size_in_bytes() >= bytes_min
+        self.log.durable_end() == Offset::ZERO && self.log.size_in_bytes() >= bytes_min
     }
 
     pub(super) fn on_segment_rolled(&self) {
@@ -262,7 +262,7 @@ impl ReplicaLog for ReplicaStorage {
     fn log_end(&self) -> LogEnd {
         LogEnd {
             written: self.log.log_end_offset(),
-            synced: self.log.recovery_point(),
+            synced: self.log.durable_end(),
         }
     }
 
@@ -338,15 +338,7 @@ impl ReplicaLog for ReplicaStorage {
         };
         // Only a client's append writes on this thread: a coordinator holds its shard's lock, which a hung disk must not block.
         let is_from_client = context.origin == AppendOrigin::Client;
-        // An acknowledged record has to survive a crash of the process, so it must not stay in a write buffer.
-        let skips_sync = context.acks == Acks::Leader && new.is_replicated && self.settings.acks_one_skips_sync;
-        let appended = with_inline_writes(is_from_client, || {
-            if skips_sync {
-                self.log.stop_deferring_writes().map_err(AppendError::Storage)?;
-            }
-            self.log.append_as_leader(new.batch, append)
-        });
-        let info = match appended {
+        let info = match with_inline_writes(is_from_client, || self.log.append_as_leader(new.batch, append)) {
             Ok(info) => info,
             Err(error) => return Err(self.on_leader_error(error, new.is_replicated)),
         };

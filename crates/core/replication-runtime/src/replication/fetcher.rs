@@ -21,7 +21,7 @@ use dohle_protocol::messages::fetch::FetchResponse;
 use dohle_replication::limits::{RECHECK_PARTITIONS_PER_STEP, RECHECK_STEPS_MAX};
 use dohle_replication::{FetchMode, FetchResult, FetcherStep, FollowerSession, PartitionId, SessionResult};
 use dohle_service::{bulk, system};
-use dohle_storage::{Pacer, PartitionLog};
+use dohle_storage::{Pacer, PartitionLog, batch_syncs};
 use tokio::task::{self, JoinSet};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -59,6 +59,8 @@ async fn supervise(broker: Arc<ReplicaNode>, stop: CancellationToken) {
             _ = disk_abandoned.changed() => {
                 // Replace all fetchers: one that is stuck in a write to the hung disk also has partitions on other disks.
                 fetchers.abort_all();
+                // A stuck response or request may have queued syncs on other disks without starting them.
+                broker.replicas.directories().iter().for_each(|directory| directory.committer().resume());
                 ids.values().for_each(|id| follow_again(&broker, *id));
                 replaced.spawn(requeue_on_exit(Arc::clone(&broker), take(&mut fetchers), take(&mut ids)));
             }
@@ -460,7 +462,7 @@ impl Fetcher {
             // Always count a catch-up response as heavy work: writing megabytes blocks an async worker as long as many partitions do.
             FetcherKind::CatchUp => bulk::ITEMS_MIN,
         };
-        let (mut truncated, out_of_range) = bulk::run(items, || self.apply_all(response, now));
+        let (mut truncated, out_of_range) = bulk::run(items, || batch_syncs(|| self.apply_all(response, now)));
         // Handle out-of-range fetches last, because they need further requests, which must not delay the other partitions.
         let me = self.broker.services.me;
         let mut is_reachable = true;

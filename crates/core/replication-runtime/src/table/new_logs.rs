@@ -71,6 +71,7 @@ impl ReplicaTable {
                 new.retain(|replica| !replica.is_in(directory));
             }
         }
+        new.iter().for_each(|replica| replica.on_folder_synced());
         new.iter().map(|replica| (replica.topic_id, replica.partition)).collect()
     }
 }

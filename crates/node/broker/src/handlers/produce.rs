@@ -24,7 +24,7 @@ use dohle_replication::{Acks, Sender, SentBatch, TopicRef};
 use dohle_replication_runtime::{ClientKey, ProduceContext, ProduceError, ProduceWait, Produced, TopicReplicas, not_leader};
 use dohle_service::clock;
 use dohle_storage::batch_validator::ValidationError;
-use dohle_storage::{AppendError, AppendOrigin, NewBatch, SendPattern};
+use dohle_storage::{AppendError, AppendOrigin, NewBatch, SendPattern, batch_syncs};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -185,7 +185,7 @@ impl Produce<'_> {
     }
 
     fn append_all(&mut self, topics: Vec<TopicProduceData>) -> Vec<TopicProduceResponse> {
-        topics.into_iter().map(|topic| self.append_topic(topic)).collect()
+        batch_syncs(|| topics.into_iter().map(|topic| self.append_topic(topic)).collect())
     }
 
     fn find(&self, name: &str, id: Uuid) -> Result<Arc<TopicReplicas>, ErrorCode> {

@@ -43,16 +43,15 @@ fn is_written(disk: &FaultyDisk, replica: &Arc<LocalReplica>, acks: Acks, change
 }
 
 #[test]
-fn a_write_is_deferred_only_if_its_acknowledgement_waits_for_the_sync() {
+fn a_write_is_deferred_only_by_a_sole_replica_that_syncs() {
     let alone = Assignment::alone(ME, LeaderEpoch(0));
     let leading = of_two(ME, 0, &[ME, OTHER]);
     for (settings, assignment, acks, waits) in [
         (defaults(), alone.clone(), Acks::Leader, true),
         (FlushPolicy::Os.into(), alone, Acks::All, false),
-        (defaults(), leading.clone(), Acks::All, true),
-        (defaults(), leading.clone(), Acks::Leader, false),
-        (FlushPolicy::Commit.into(), leading, Acks::Leader, true),
-        (defaults(), of_two(OTHER, 0, &[OTHER]), Acks::All, true),
+        (defaults(), leading.clone(), Acks::All, false),
+        (defaults(), leading, Acks::Leader, false),
+        (defaults(), of_two(OTHER, 0, &[OTHER]), Acks::All, false),
     ] {
         let disk = FaultyDisk::new();
         let replica = replica_on(&disk, settings);
@@ -65,6 +64,10 @@ fn a_write_is_deferred_only_if_its_acknowledgement_waits_for_the_sync() {
     }
 }
 
+fn add_a_replica(replica: &Arc<LocalReplica>) {
+    assert!(replica.assign(&of_two(ME, 1, &[ME])));
+}
+
 fn stop_syncing(replica: &Arc<LocalReplica>) {
     replica.configure(&TopicSettings {
         log: Arc::default(),
@@ -74,12 +77,15 @@ fn stop_syncing(replica: &Arc<LocalReplica>) {
 
 #[test]
 fn deferred_writes_are_flushed_when_syncing_stops_or_the_directory_goes_offline() {
-    for fails in [false, true] {
+    for (change, fails) in [add_a_replica, stop_syncing]
+        .into_iter()
+        .flat_map(|change| [(change, false), (change, true)])
+    {
         let disk = FaultyDisk::new();
         let replica = replica_on(&disk, defaults());
         replica.assign(&Assignment::alone(ME, LeaderEpoch(0)));
         disk.fail(Operation::Write, ".log", io::ErrorKind::StorageFull, u64::from(fails));
-        assert_eq!(is_written(&disk, &replica, Acks::All, || stop_syncing(&replica)), !fails);
+        assert_eq!(is_written(&disk, &replica, Acks::All, || change(&replica)), !fails);
         assert_eq!(replica.directory().is_offline(), fails);
         if fails {
             assert_eq!(replica.writable_epoch(), Err(ErrorCode::KafkaStorageError));
