@@ -16,7 +16,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 /** The load of load/src/steady.rs with Kafka's Java clients. Each of the consumers reads all records. */
 public record Steady(long start, int rate, int count, long firstId) {
     private static final int PRODUCERS = 4;
-    private static final long DRAIN_MAX_NS = 3 * Loads.SECOND_NS;
+    private static final long DRAIN_MAX_NS = 20 * Loads.SECOND_NS;
     private static final long SLEEP_MIN_NS = 200_000;
 
     private record Received(int records, long[] latencies) {}

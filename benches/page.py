@@ -28,7 +28,7 @@ class Page:
             "(`log.segment.delete.delay.ms=500`, `log.initial.task.delay.ms=1000`). It is warmed up for minutes.\n\n"
             "The clients are Java's, in a warm JVM. Unless a row says otherwise, records have 1 KiB and go to 12 partitions. The producer "
             "tool is `kafka-producer-perf-test` at full speed with its defaults. Latencies are end to end, from four producers with "
-            "`linger.ms=1` to one consumer, and a record that is missing 3 s after its round counts as arriving then. CPU is the sum over "
+            "`linger.ms=1` to one consumer, and a record that is missing 20 s after its round counts as arriving then. CPU is the sum over "
             "the brokers, without Kafka's JIT compiler.",
             {
                 "floor": "The [floor](../../benches/floor) is one minimal broker that syncs one file and replicates nothing, so it shows "

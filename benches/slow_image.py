@@ -80,7 +80,7 @@ class Image:
         }
 
     def serve(self) -> None:
-        inputs = [self.device, sys.stdin.fileno()]
+        inputs = [sys.stdin.fileno(), self.device]
         while True:
             timeout_s = max(0, self.delayed[0][0] - time.monotonic()) if self.delayed else None
             for ready in select.select(inputs, [], [], timeout_s)[0]:
