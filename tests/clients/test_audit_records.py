@@ -202,8 +202,11 @@ def test_http_servers_record_the_person_and_the_address(guarded: GuardedNode, au
         assert wait_for(audit, type="change", interface=interface, principal="User:bob", address=PERSON)["result"] != "success"
         assert session_of(("bob", "wrong-secret")).get(url + topics).status_code == 401
         wait_for(audit, type="authentication", interface=interface, address=PERSON, result="failure")
-    assert alice.post(f"{console}/api/users", json={"user": "carol", "mechanism": "SCRAM-SHA-512", "password": "hunter2"}).ok
-    assert wait_for(audit, operation="POST /api/users", **by_alice)["details"] == {"user": "carol"}
+    password = {"kind": "set_password", "user": "carol", "mechanism": "SCRAM-SHA-512", "password": "hunter2"}
+    assert alice.post(f"{console}/api/change/apply", json={"id": "1", "change": password}).json()["outcome"] == "applied"
+    assert wait_for(audit, operation="POST /api/change/apply", **by_alice)["details"] == {
+        "change": {"kind": "set_password", "user": "carol"}
+    }
     assert alice.post(f"{rest}{topics}/rest/records", json={"value": {"type": "STRING", "data": "x"}}).ok
     for _ in range(2):
         assert alice.post(f"{registry}/subjects/rest-value/versions", json={"schema": '"int"'}).ok

@@ -44,6 +44,11 @@ def test_a_user_logs_in_and_has_her_own_rights_only(open_console, guarded):
     expect(console.column("Topics", 1)).to_have_text(["hers"])
     console.go("topic", name="hers")
     expect(console.column("Messages", 5)).to_have_text(["for alice"] * 3)
+    console.press("Produce")
+    console.fill(value="v")
+    console.submit()
+    expect(console.dialog.get_by_role("alert")).to_contain_text("needs Write permission on the topic hers")
+    console.dialog.get_by_role("button", name="Cancel").click()
     console.press("Delete")
     console.fill(confirm="hers")
     expect(console.dialog.locator("code")).to_contain_text("--command-config")
@@ -53,6 +58,7 @@ def test_a_user_logs_in_and_has_her_own_rights_only(open_console, guarded):
     expect(console.main).to_contain_text("is not authorized for this")
     console.go("group", name="her-group")
     expect(console.figure("Total lag")).to_have_text("2")
+    expect(console.main).to_contain_text("topics that your user may not describe are hidden")
     expect(console.main).to_contain_text("History requires Read permission on __consumer_offsets")
     console.go()
     console.page.reload()
@@ -68,7 +74,7 @@ def test_a_user_logs_in_and_has_her_own_rights_only(open_console, guarded):
 def test_no_call_works_without_a_login(guarded):
     reads = ["cluster", "health", "quorum", "disks", "topics", "sizes", "topic", "bytes", "groups", "group", "group/history"]
     reads += ["schemas", "subject", "schema", "users", "quotas", "transactions", "traffic", "mirrors", "status", "stalls", "headers"]
-    posts = [("POST", f"api/{path}") for path in ["messages", "download", "group/reset"]]
+    posts = [("POST", f"api/{path}") for path in ["messages", "download", "change/preview", "change/apply", "change/cancel"]]
     calls = [("GET", f"api/{path}") for path in reads] + posts + [("GET", "v3/clusters")]
     for method, path in calls:
         answer = requests.request(method, f"{guarded.console}/{path}", headers=FROM_PAGE, verify=guarded.authority.path, timeout=TIMEOUT_S)

@@ -1,6 +1,7 @@
 """ACLs, users, quotas, transactions, traffic, single partitions of a group, and the read-only mode."""
 
 import pathlib
+import re
 from collections.abc import Callable, Iterator
 
 import pytest
@@ -23,6 +24,10 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[GuardedNode]:
     """Alice is a super user."""
     node = GuardedNode(tmp_path_factory.mktemp("guarded"))
     node.settings["super.users"] += ";User:alice"
+    node.settings |= {
+        "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
+        "audit.log.file": node.folder.parent / "audit.log",
+    }
     try:
         yield with_console(node)
     finally:
@@ -75,6 +80,69 @@ def test_acls_users_and_quotas_are_added_and_removed(open_console: OpenConsole, 
     expect(console.rows("Quotas")).to_have_text(["There are no quotas."])
 
 
+def accepts(node: GuardedNode, user: str, password: str) -> bool:
+    return requests.get(f"{node.console}/api/topics", headers={"X-Dohle-Console": "1"}, auth=(user, password), timeout=TIMEOUT_S).ok
+
+
+def test_a_new_password_replaces_every_old_one_or_is_refused(open_console: OpenConsole, guarded: GuardedNode) -> None:
+    console = logged_in(open_console, guarded, ALICE)
+    console.go("security", tab="users")
+    console.change("button", "Set password", user="erin", password="first", mechanism="SCRAM-SHA-512")
+    assert accepts(guarded, "erin", "first") and not accepts(guarded, "marker", "wrong")
+    audit = guarded.folder.parent / "audit.log"
+    eventually(lambda: "marker" in audit.read_text())
+    assert [line for line in audit.read_text().splitlines() if "erin" in line and '"failure"' in line] == []
+
+    console.change("button", "Set password", user="erin", password="second", mechanism="SCRAM-SHA-256")
+    assert [accepts(guarded, "erin", password) for password in ("first", "second")] == [False, True]
+    for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
+        console.change("button", f"Delete {mechanism} of erin")
+
+    console.press("Set password")
+    for user, reason in [("alice", "is in the nodes' configuration"), ("carol ", "white space"), ("svc:app", "colon")]:
+        console.fill(user=user, password="new")
+        console.submit()
+        expect(console.dialog.get_by_role("alert")).to_contain_text(re.compile(f"{reason}.*Nothing was changed"))
+    expect(console.rows("Users")).to_contain_text("There are no SCRAM users")
+
+
+def test_an_acl_that_never_matches_is_refused_and_a_stored_one_is_flagged(open_console: OpenConsole, guarded: GuardedNode) -> None:
+    console = logged_in(open_console, guarded, ALICE)
+    console.press("Add ACL")
+    right = {"principal": "User:carol", "permission": "DENY", "resource_type": "TOPIC", "resource_name": "orders"}
+    for wrong, reason in [
+        ({"resource_name": "payroll*"}, "not a valid topic name"),
+        ({"principal": "user:carol"}, "user:carol"),
+        ({"resource_name": "orders "}, "not a valid topic name"),
+        ({"resource_type": "CLUSTER"}, "does not support the operation Read"),
+    ]:
+        console.fill(**right | wrong)
+        console.submit()
+        expect(console.dialog.get_by_role("alert")).to_contain_text(re.compile(f"would never match.*{reason}.*Nothing was changed"))
+    console.fill(**right | {"principal": "User:carol "})
+    expect(console.dialog).to_contain_text("ends with white space")
+    expect(console.rows("ACLs")).to_have_text(["There are no ACLs."])
+    guarded.allow("carol", "--operation", "Read", "--topic", "payroll*")
+    console.page.reload()
+    expect(console.main.locator(".notice.warn")).to_contain_text("not a valid topic name")
+    console.change("button", "Remove TOPIC payroll* LITERAL User:carol * READ ALLOW")
+
+
+def test_logging_out_ends_access_in_a_duplicated_tab(open_console: OpenConsole, guarded: GuardedNode) -> None:
+    console = logged_in(open_console, guarded, ALICE)
+    with console.page.expect_popup() as opened:
+        console.page.evaluate("void open(location.href)")
+    duplicate = opened.value
+    expect(duplicate.get_by_role("button", name="Log out alice")).to_be_visible()
+    login = duplicate.evaluate("sessionStorage.getItem('login')")
+    console.page.get_by_role("button", name="Log out alice").click()
+    expect(duplicate.locator("main")).to_contain_text("You have logged out in another tab.")
+    # A tab that the browser has put to sleep misses the event, and still has its copy.
+    duplicate.evaluate("login => sessionStorage.setItem('login', login)", login)
+    duplicate.reload()
+    expect(duplicate.get_by_role("heading", name="Log in")).to_be_visible()
+
+
 def test_a_user_without_permissions_sees_and_changes_none_of_it(open_console: OpenConsole, guarded: GuardedNode) -> None:
     console = logged_in(open_console, guarded, BOB)
     for page, tab in [("traffic", ""), ("security", "acls"), ("security", "quotas"), ("security", "users")]:
@@ -113,8 +181,8 @@ def test_a_group_skips_one_message_of_one_partition(console: Console, node: Node
     console.go("group", name=topic)
     console.change(how, f"Move {topic} 1")
     expect(console.column("Partitions", 4)).to_have_text(["2", "3"])
-    beyond = {"group": topic, "topic": topic, "partition": 0, "offset": 6}
-    refused = requests.post(f"{node.console}/api/group/move", json=beyond, headers={"X-Dohle-Console": "1"}, timeout=TIMEOUT_S)
+    beyond = {"group": topic, "topic": topic, "partition": 0, "kind": "reset_offsets", "to": {"offset": 6}}
+    refused = requests.post(f"{node.console}/api/change/preview", json=beyond, headers={"X-Dohle-Console": "1"}, timeout=TIMEOUT_S)
     assert refused.status_code == 422 and "between 0 and 5" in refused.text
 
 
@@ -185,9 +253,8 @@ def test_a_read_only_console_shows_and_changes_nothing(open_console: OpenConsole
         expect(console.dialog.get_by_role("button", name="Add")).to_be_disabled()
         how = {"headers": {"X-Dohle-Console": "1"}, "timeout": TIMEOUT_S}
         kept = f"v3/clusters/{requests.get(f'{node.console}/api/cluster', **how).json()['id']}/topics/kept"
-        posts = [f"{kept}/records", f"{kept}/configs:alter", "api/group/move", "api/users", "api/quotas", "api/transactions/abort"]
-        posts += ["api/records/copy", "api/records/delete", "api/schema", "api/compatibility"]
-        for method, path in [("DELETE", kept), ("PATCH", kept), ("DELETE", "api/group?group=g"), *(("POST", path) for path in posts)]:
+        posts = [f"{kept}/records", f"{kept}/configs:alter", "api/change/apply", "api/records/spread"]
+        for method, path in [("DELETE", kept), ("PATCH", kept), *(("POST", path) for path in posts)]:
             response = requests.request(method, f"{node.console}/{path}", json={}, **how)
             assert response.status_code == 403 and "console.read.only" in response.text, path
         assert dohle("get-offsets", "--bootstrap-server", node.address, "--topic", "kept").stdout == "kept:0:1\n"

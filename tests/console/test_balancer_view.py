@@ -81,6 +81,7 @@ def test_maintenance_drain_and_balance_follow_their_dry_runs(open_console: Calla
     assert state(pair)["draining"] == []
     console.change(how, "Drain: node 2")
     expect(states).to_have_text(["Up", "Drained"])
+    expect(console.main).not_to_contain_text("is draining")
     expect(console.rows("Balancer history").filter(has_text="drain").first).to_be_visible()
     console.change(how, "Cancel drain: node 2")
 
@@ -104,6 +105,7 @@ def test_a_read_only_console_shows_what_would_not_survive_and_only_plans_the_rem
     console.press("Balance")
     expect(console.rows("Planned moves").first).to_contain_text("Rack spread")
     expect(console.dialog.get_by_role("button", name="Balance", exact=True)).to_be_disabled()
-    api, headers = f"{console.url}/api/balancer", {"x-dohle-console": "1"}
-    assert requests.post(f"{api}/start", json={"job": "balance"}, headers=headers, timeout=60).status_code == 403
-    assert requests.get(f"{api}/plan?job=drain", headers=headers, timeout=60).status_code == 400
+    api, headers = f"{console.url}/api/change", {"x-dohle-console": "1"}
+    balance = {"id": "1", "change": {"kind": "start_job", "job": "balance"}}
+    assert requests.post(f"{api}/apply", json=balance, headers=headers, timeout=60).status_code == 403
+    assert requests.post(f"{api}/preview", json={"kind": "start_job", "job": "drain"}, headers=headers, timeout=60).status_code == 400

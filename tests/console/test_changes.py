@@ -1,6 +1,7 @@
 """Each change is made by its button, and by the command that its dialog shows: both do the same."""
 
 import random
+import re
 import subprocess
 
 import pytest
@@ -76,10 +77,8 @@ def test_a_change_that_deletes_records_is_confirmed_first(console, node, topic):
     produce(node.address, topic, [{"value": "old", "timestamp": NOON_MS}, {"value": "new"}])
     console.go("topic", name=topic, tab="configs", filter="retention.ms")
     console.press("Reset retention.ms")
-    for _ in range(2):
-        console.submit()
-        expect(console.dialog.get_by_role("alert")).to_contain_text("Nothing is changed")
-    expect(console.dialog).to_contain_text("This deletes up to 1 of 2 records")
+    expect(console.dialog).to_contain_text(re.compile("This deletes up to 1 of 2 records.*stays readable until.*gone by"))
+    expect(console.dialog.get_by_role("button", name="Reset", exact=True)).to_be_disabled()
     assert "retention.ms=-1" in dohle("configs", "--bootstrap-server", node.address, "--describe", "--topic", topic).stdout
     console.dialog.get_by_role("checkbox").check()
     console.submit()

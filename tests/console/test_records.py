@@ -228,14 +228,37 @@ def test_schemas_are_checked_and_registered_and_levels_set(console: Console, nod
     expect(console.figure("Compatibility")).to_have_text(level)
     console.press("New version")
     press_in_dialog(console, "Check compatibility")
-    expect(console.dialog.get_by_role("status")).to_have_text("The schema is compatible")
+    expect(console.dialog.get_by_role("status")).to_have_text("The schema is compatible.")
     console.fill(schema='"string"')
     console.submit()
-    expect(console.dialog.get_by_role("status")).to_contain_text("cannot read data of version 1")
+    expect(console.dialog.get_by_role("alert")).to_contain_text("cannot read data of version 1")
     press_in_dialog(console, "Cancel")
     console.change(how, "Set compatibility", level="NONE")
     console.change(how, "New version", schema='["null", "R"]', references=f"R={topic}:1")
     assert Registry(node.registry).json("GET", f"/subjects/{topic}/versions/2")["schema"] == '["null","R"]'
+
+
+def test_a_new_version_starts_from_the_latest_and_a_misleading_subject_is_refused(console: Console, node: RegistryNode, topic: str) -> None:
+    def record(*names: str) -> str:
+        return json.dumps({"type": "record", "name": "R", "fields": [{"name": name, "type": "int", "default": 0} for name in names]})
+
+    registry = Registry(node.registry)
+    registry.register(topic, {"schema": record("first")})
+    console.go("schema", name=topic, version=1)
+    console.change("button", "New version", schema=record("first", "second"))
+    console.press("New version")
+    expect(console.dialog.locator("[name=schema]")).to_have_value(re.compile("second"))
+    registry.register(topic, {"schema": record("first", "second", "meanwhile")})
+    console.fill(schema=record("first", "second", "third"))
+    console.submit()
+    expect(console.dialog).to_contain_text(re.compile("edited version 2, but the latest is 3.*Nothing was changed"))
+    console.fill(subject=f"{topic} ")
+    console.submit()
+    expect(console.dialog.get_by_role("alert")).to_contain_text("ends with white space")
+    assert registry.json("GET", f"/subjects/{topic}/versions") == [1, 2, 3]
+    console.go("topic", name="_schemas", tab="partitions")
+    expect(console.figure("Partitions")).to_have_text("1")
+    expect(console.main.get_by_role("button", name=re.compile("Produce|Delete"))).to_have_count(0)
 
 
 def test_messages_are_produced_again_and_deleted(console: Console, node: RegistryNode, topic: str) -> None:
