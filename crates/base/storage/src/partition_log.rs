@@ -121,6 +121,8 @@ pub struct PartitionLog {
     cleaning: CleaningState,
     /// Whether a failed write has left the files in an unknown state. Appends then fail until the log is reopened.
     torn: bool,
+    /// Whether [`PartitionLog::close_clean`] was called, after which no background sync may change the files.
+    is_closed: bool,
     /// The lowest offset to which the log has been truncated since a move to another log directory last checked.
     cut_at: Option<Offset>,
     /// An offset and a time: all batches from that offset on were written at that time or later.
@@ -156,6 +158,7 @@ impl PartitionLog {
             former_end: None,
             cleaning: CleaningState::default(),
             torn: false,
+            is_closed: false,
             cut_at: None,
             recent: None,
             write_buffers: None,
@@ -391,8 +394,7 @@ impl PartitionLog {
         if self.torn {
             return Err(self.error(action, io::Error::other("an earlier append failed")));
         }
-        // No background sync may follow the closing manifest.
-        self.set_journaled(false);
+        self.is_closed = true;
         self.epoch_file.retire();
         for segment in self.segments.iter() {
             segment.finish().map_err(|source| self.error(action, source))?;

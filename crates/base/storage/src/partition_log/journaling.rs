@@ -87,7 +87,7 @@ impl PartitionLog {
 
     /// The sync of the files that the journal has left unsynced, if there are any. Appends keep using the journal while it runs.
     pub fn take_background_target(&mut self) -> Option<SyncTarget> {
-        (self.is_journaled() && self.has_unsynced_files()).then(|| SyncTarget {
+        (self.journaling.is_some() && !self.is_closed && !self.torn && self.has_unsynced_files()).then(|| SyncTarget {
             is_awaited: false,
             ..self.file_target()
         })
