@@ -40,6 +40,8 @@ class Zones(Cluster):
     def __init__(self, name: str, folder: Path, volumes: Sequence[Path]) -> None:
         super().__init__()
         self.name, self.folder = name, folder
+        # Creating 1,000 partitions takes longer than the tests allow a request.
+        self.socket_timeout_ms = 120_000
         self._data = {node: volume / name for node, volume in zip(IDS, volumes, strict=True)}
         self._authority = Authority(folder)
         self._ports = {node: {listener: free_port() for listener in ("CLIENT", "TLS", "BROKER", "CONTROLLER")} for node in IDS}
