@@ -88,7 +88,7 @@ pub(crate) fn activate<'a>(config: &NodeConfig, dirs: impl Iterator<Item = &'a L
 }
 
 fn enable_journal(config: &NodeConfig, dir: &LogDir) {
-    if config.values.text("log.journal.enable").eq_ignore_ascii_case("true") {
+    if config.roles.broker && config.values.text("log.journal.enable").eq_ignore_ascii_case("true") {
         dir.journal()
             .limit_writes(config.values.number("log.journal.max.writes.per.second") as u32);
         dir.journal().enable(config.values.number("log.journal.bytes") as u64);

@@ -3,13 +3,14 @@
 use anyhow::{Context, ensure};
 
 /// All that differs from a node of `dohle dev`. `--set` overrides it.
-pub(super) const FOR_TESTS: [&str; 6] = [
+pub(super) const FOR_TESTS: [&str; 7] = [
     "group.initial.rebalance.delay.ms=0",
     "group.streams.initial.rebalance.delay.ms=0",
     "offsets.topic.num.partitions=1",
     "transaction.state.log.num.partitions=1",
     "share.coordinator.state.topic.num.partitions=1",
     "log.flush.policy=os",
+    "log.journal.enable=false",
 ];
 
 /// With other values, the supervisor could not reach the nodes or remove their data.
