@@ -630,8 +630,8 @@ impl ReplicaTable {
             );
             if created.is_err() && directory.is_abandoned() {
                 // The disk has hung, so retry in another directory.
-                let retried = self.open(assignment, partition, assigned, at_start);
-                return retried.inspect(|_| self.supersede_in((assignment.id, partition), &directory));
+                self.supersede_in((assignment.id, partition), &directory);
+                return self.open(assignment, partition, assigned, at_start);
             }
             let replica = created.inspect_err(|_| self.discard_log(dir, directory, Duration::ZERO))?;
             if at_start {
