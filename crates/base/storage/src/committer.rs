@@ -234,13 +234,13 @@ impl Committer {
 
     /// Like [`Committer::enqueue`], for an append whose sender may tolerate a delay.
     pub fn enqueue_from(&self, log: Arc<dyn Syncable>, sender: SendPattern) {
-        let is_first = log.sync_state().requests[sender as usize].fetch_add(1, Ordering::AcqRel) == 0;
+        log.sync_state().requests[sender as usize].fetch_add(1, Ordering::AcqRel);
         if log.sync_state().request() {
             self.shared.push(log);
-        } else if is_first && sender != SendPattern::Streaming && !wake_ups::defer(&self.shared, Lane::Journal) {
-            // While we hold the lock, the journal's thread is either waiting already or has yet to check the log, so no wake-up is lost.
-            let _queue = self.shared.queue.lock();
-            self.shared.urgent.notify_one();
+        } else if log.sync_state().phase.load(Ordering::Acquire) == QUEUED {
+            // The thread that has queued the log may be blocked within its batch, or the journal may wait for more appends.
+            self.shared.request_wake_up(Lane::Files, false);
+            self.shared.request_wake_up(Lane::Journal, sender != SendPattern::Streaming);
         }
     }
 
@@ -273,7 +273,7 @@ impl Committer {
             self.enqueue(log);
         }
         for lane in LANES {
-            self.shared.wake(lane);
+            self.shared.wake(lane, true);
         }
     }
 
@@ -323,16 +323,21 @@ impl Shared {
         let mut queue = self.queue.lock();
         let is_urgent = log.sync_state().is_urgent();
         queue.lane(lane).logs.push_back(log);
-        if !wake_ups::defer(self, lane) {
+        if !wake_ups::defer(self, lane, is_urgent) {
             self.notify(queue, lane, 1, is_urgent);
         }
     }
 
-    /// Wakes or starts the threads for all queued logs of a lane.
-    fn wake(self: &Arc<Self>, lane: Lane) {
+    fn request_wake_up(self: &Arc<Self>, lane: Lane, is_urgent: bool) {
+        if !wake_ups::defer(self, lane, is_urgent) {
+            self.wake(lane, is_urgent);
+        }
+    }
+
+    /// Wakes or starts the threads for all queued logs of a lane. `is_urgent` also ends the journal's wait for more appends.
+    fn wake(self: &Arc<Self>, lane: Lane, is_urgent: bool) {
         let mut queue = self.queue.lock();
-        let logs = &queue.lane(lane).logs;
-        let (count, is_urgent) = (logs.len(), logs.iter().any(|log| log.sync_state().is_urgent()));
+        let count = queue.lane(lane).logs.len();
         self.notify(queue, lane, count, is_urgent);
     }
 
@@ -637,6 +642,19 @@ mod tests {
             committer.enqueue(if is_queued { streamed } else { Arc::<Queued>::default() });
             end.recv_timeout(Duration::from_secs(60)).unwrap();
         }
+    }
+
+    #[test]
+    fn a_batch_delays_its_own_syncs_and_not_those_of_another_thread() {
+        let committer = Committer::new(Arc::new(FaultyDisk::new()), "/".into(), |_| {});
+        let has_thread = || committer.shared.queue.lock().lane(Lane::Journal).threads > 0;
+        let log = Arc::<Queued>::default();
+        batch_syncs(|| {
+            committer.enqueue(log.clone());
+            assert!(!has_thread());
+            thread::scope(|scope| drop(scope.spawn(|| committer.enqueue(log.clone()))));
+            assert!(has_thread());
+        });
     }
 
     #[test]

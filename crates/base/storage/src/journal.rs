@@ -156,8 +156,8 @@ struct JournaledLog {
     last_frame: u64,
     /// Whether appends were journaled since a sync of `last_file` was last queued.
     needs_sync: bool,
-    /// The end of the last records that were staged while the log had new files. `None` once the log has synced those files itself.
-    new_files_end: Option<Offset>,
+    /// Whether only the entries make the log's new files, and the end of the segment before them, durable.
+    has_new_files: bool,
 }
 
 impl Journal {
@@ -224,9 +224,9 @@ impl Journal {
         self.state.lock().staged.len() >= limits::JOURNAL_WRITE_BYTES
     }
 
-    /// Adds `appends`, which end at `log_end`, to the journal's next write. Returns false if their segments have to be synced instead.
+    /// Adds `appends` to the journal's next write. Returns false if their segments have to be synced instead.
     /// `folder` is needed while the names of the log's files are not durable.
-    pub(crate) fn stage(&self, log: &Arc<str>, appends: &[Append], folder: Option<Folder>, log_end: Offset) -> bool {
+    pub(crate) fn stage(&self, log: &Arc<str>, appends: &[Append], folder: Option<Folder>) -> bool {
         let (Some(first), Some(last)) = (appends.first(), appends.last()) else {
             return true;
         };
@@ -247,22 +247,20 @@ impl Journal {
             last_file: Arc::clone(&last.file),
             last_frame: 0,
             needs_sync: false,
-            new_files_end: None,
+            has_new_files: false,
         });
         journaled.last_segment = last.segment;
         journaled.last_file = Arc::clone(&last.file);
         journaled.last_frame = state.next_frame;
         journaled.needs_sync = true;
-        if folder.is_some() {
-            journaled.new_files_end = Some(log_end);
-        }
+        journaled.has_new_files = folder.is_some();
         true
     }
 
-    /// Records that `log` has synced the files and names of its records below `offset`.
-    pub(crate) fn on_files_synced(&self, log: &str, offset: Offset) {
+    /// Records that `log` has synced its new files itself.
+    pub(crate) fn on_names_synced(&self, log: &str) {
         if let Some(journaled) = self.state.lock().logs.get_mut(log) {
-            journaled.new_files_end.take_if(|end| *end <= offset);
+            journaled.has_new_files = false;
         }
     }
 
@@ -277,7 +275,7 @@ impl Journal {
         let (unsynced, has_new_files) = match self.state.lock().logs.get(log) {
             Some(found) if found.first_segment <= through => {
                 let unsynced = (found.last_segment <= through).then(|| Arc::clone(&found.last_file));
-                (unsynced, found.new_files_end.is_some())
+                (unsynced, found.has_new_files)
             }
             _ => return Ok(()),
         };

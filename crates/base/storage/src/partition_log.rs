@@ -366,8 +366,8 @@ impl PartitionLog {
         } else {
             self.durability.on_synced(target.up_to, target.mark);
         }
-        if !target.dirs.is_empty() {
-            self.on_files_synced(target.up_to.min(self.recovery_point()));
+        if !target.dirs.is_empty() && self.durability.are_names_synced() {
+            self.on_names_synced();
         }
         if !self.has_unsynced_files() {
             self.durability.catch_up_with_journal();

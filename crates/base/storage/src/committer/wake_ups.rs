@@ -7,7 +7,13 @@ use std::sync::Arc;
 
 use super::{Lane, Shared};
 
-type WakeUps = Vec<(Arc<Shared>, Lane)>;
+type WakeUps = Vec<WakeUp>;
+
+struct WakeUp {
+    shared: Arc<Shared>,
+    lane: Lane,
+    is_urgent: bool,
+}
 
 thread_local! {
     /// The lanes to wake when this thread's batch ends. `None` outside a batch.
@@ -22,14 +28,15 @@ pub fn batch_syncs<T>(append: impl FnOnce() -> T) -> T {
 }
 
 /// Returns false if there is no batch, so that the caller has to wake the lane itself.
-pub(super) fn defer(shared: &Arc<Shared>, lane: Lane) -> bool {
+pub(super) fn defer(shared: &Arc<Shared>, lane: Lane, is_urgent: bool) -> bool {
     PENDING.with_borrow_mut(|pending| {
         let Some(pending) = pending else { return false };
-        if !pending
-            .iter()
-            .any(|(other, other_lane)| Arc::ptr_eq(other, shared) && *other_lane == lane)
-        {
-            pending.push((Arc::clone(shared), lane));
+        match pending.iter_mut().find(|it| Arc::ptr_eq(&it.shared, shared) && it.lane == lane) {
+            Some(wake_up) => wake_up.is_urgent |= is_urgent,
+            None => {
+                let shared = Arc::clone(shared);
+                pending.push(WakeUp { shared, lane, is_urgent });
+            }
         }
         true
     })
@@ -49,8 +56,8 @@ impl Batch {
 
 impl Drop for Batch {
     fn drop(&mut self) {
-        for (shared, lane) in PENDING.replace(self.outer.take()).into_iter().flatten() {
-            shared.wake(lane);
+        for wake_up in PENDING.replace(self.outer.take()).into_iter().flatten() {
+            wake_up.shared.wake(wake_up.lane, wake_up.is_urgent);
         }
     }
 }

@@ -154,7 +154,7 @@ impl Journal {
             Job::SyncSegment(file) => drop(self.sync_segment(&*file)),
             Job::SyncFileSystem => drop(self.sync_file_system()),
             Job::Complete(checkpoint) => {
-                let has_new_files = self.state.lock().logs.values().any(|log| log.new_files_end.is_some());
+                let has_new_files = self.state.lock().logs.values().any(|log| log.has_new_files);
                 let _ = self.sync_remaining_files(has_new_files).and_then(|()| self.complete(checkpoint));
                 self.state.lock().checkpoint = None;
             }

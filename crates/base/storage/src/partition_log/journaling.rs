@@ -76,7 +76,7 @@ impl PartitionLog {
             topic_id: self.identity.topic_id,
             has_durable_mark: self.has_durable_mark(),
         });
-        if tail.bytes > journal.log_bytes_max(logs_in_write) || !journal.stage(name, &tail.appends, folder, self.log_end) {
+        if tail.bytes > journal.log_bytes_max(logs_in_write) || !journal.stage(name, &tail.appends, folder) {
             return None;
         }
         let target = self.journal_target(Some(Arc::clone(journal)));
@@ -157,10 +157,10 @@ impl PartitionLog {
         self.restart_journal_tail();
     }
 
-    /// Tells the journal that a sync has made the files of the records below `offset` durable.
-    pub(super) fn on_files_synced(&self, offset: Offset) {
+    /// Tells the journal that the names of all files are durable, and so are the segments before the active one.
+    pub(super) fn on_names_synced(&self) {
         if let Some(Journaling { journal, name, .. }) = &self.journaling {
-            journal.on_files_synced(name, offset);
+            journal.on_names_synced(name);
         }
     }
 

@@ -76,6 +76,20 @@ fn the_recovery_point_waits_for_the_files_that_describe_the_records() {
 }
 
 #[test]
+fn appends_go_on_during_the_background_sync_and_leave_no_work_for_a_revocation() {
+    let (directory, partitions) = new_logs(1);
+    round(&directory, &partitions, 0, "a");
+    let background = partitions[0].log.lock().take_background_target().unwrap();
+    assert_eq!(round(&directory, &partitions, 0, "b"), 1);
+    background.sync(&directory.disk).unwrap();
+    let mut log = partitions[0].log.lock();
+    log.on_synced(&background);
+    assert_eq!(log.recovery_point(), Offset(2));
+    log.truncate_to(Offset(1)).unwrap();
+    assert_eq!(syncs(&directory.disk)[2], 0);
+}
+
+#[test]
 fn a_checkpoint_of_the_journal_keeps_new_files() {
     let directory = Directory::start(&FaultyDisk::new()).unwrap();
     let partitions = [directory.open(0)];
