@@ -48,9 +48,10 @@ def test_listeners_certificates_and_acls_are_told_as_they_are(tmp_path, request)
 
     node.allow("alice", "--operation", "Read", "--topic", "orders*")
     node.allow("b\x1b[31m", "--operation", "Read", "--topic", "later")
+    node.allow("bob", "--operation", "Read", "--topic", "later")
     findings = [(finding["kind"], finding["trouble"]) for finding in as_data(*server, "--days", 90)["findings"]]
     notes = [("open_listener", False), ("open_listener", False), ("acl_without_topic", False)]
-    assert findings == [("certificate_ends_soon", True), ("acl_never_matches", True), *notes]
+    assert findings == [("certificate_ends_soon", True), ("acl_name_misleading", True), ("acl_never_matches", True), *notes]
     text = report(*server)
     assert text.returncode == 1 and "\x1b" not in text.stdout
     assert "PROBLEM: ACL (ALLOW User:alice from * READ on TOPIC:LITERAL:orders*): this is not a valid topic name" in text.stdout

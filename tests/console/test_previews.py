@@ -92,7 +92,7 @@ def test_a_shorter_retention_says_when_fresh_messages_expire(console: Console, n
     console.fill(value=129_600_000)
     expect(cells(console, "Values")).to_have_text(["retention.ms", "604800000 (7 days)", "129600000 (36 hours)"])
     console.fill(value=86_400)
-    expect(cells(console, "Values").last).to_contain_text("86400 (1 minute")
+    expect(cells(console, "Values").last).to_have_text("86400 (86.4 seconds)")
     produce(node.address, topic, [{"value": "fresh"}] * 3)
     console.submit()
     expect(console.dialog).to_contain_text(re.compile(r"3 messages, and all of them expire .*gone by \d{4}-.* UTC.*Nothing was changed"))
