@@ -128,15 +128,13 @@ def test_changes_of_a_topic_have_their_author_and_values_for_those_who_may_see_t
 
 def test_changes_of_brokers_quotas_and_acls_are_shown_without_secrets(site: Site) -> None:
     alter = ["configs", *site.login(ALICE), "--alter"]
-    secret = f'listener.name.sasl_ssl.plain.sasl.jaas.config={site.settings["sasl.jaas.config"][:-1]} user_carl="hunter2";'
-    (site.files / "secret.properties").write_text(secret + "\n", encoding="latin-1")
-    dohle(*alter, "--broker", "1", "--add-config-file", str(site.files / "secret.properties"))
+    dohle(*alter, "--broker", "1", "--add-config", "listener.name.ssl.ssl.key.password=hunter2")
     dohle(*alter, "--broker-defaults", "--add-config", "log.cleaner.backoff.ms=12345")
     dohle(*alter, "--client", "nobody", "--add-config", "producer_byte_rate=4096")
     site.allow("carl", "--operation", "Read", "--topic", "ledger")
     explained = site.report("explain")
     events = "\n".join(event["message"] for event in explained["timeline"])
-    assert "sasl.jaas.config of broker 1: a hidden value, by client alice-tool" in events
+    assert "ssl.key.password of broker 1: a hidden value, by client alice-tool" in events
     assert "log.cleaner.backoff.ms of all brokers: from the default to 12345, by client alice-tool" in events
     assert "producer_byte_rate of a quota: from the default to 4096, for client-id 'nobody', by client alice-tool" in events
     assert [line for line in events.splitlines() if "created an ACL" in line and "User:carl" in line]
@@ -264,6 +262,7 @@ def test_an_expired_certificate_is_blamed_instead_of_the_client(tmp_path: Path, 
     assert reason.startswith("the certificate CN=expired on the listener SSL expired ")
     (failing,) = (it for it in status["findings"] if it["kind"] == "client_cannot_connect")
     assert (failing["caused_by"], "credentials" in failing["next"]) == ("certificate_invalid", False)
+    assert "Writes of some clients FAIL" in node.tool("status").stdout
 
 
 def test_a_shared_address_and_a_starving_throttle_are_named(tmp_path: Path, request: pytest.FixtureRequest) -> None:
@@ -281,7 +280,7 @@ def test_a_shared_address_and_a_starving_throttle_are_named(tmp_path: Path, requ
     server = ("--bootstrap-server", cluster.bootstrap)
     assert reasons(report("status", *server), "address_shared")[0].startswith("brokers 1, 2 advertise it on the listener OUTSIDE")
 
-    cluster.create("clicks", assignment=[[1]])
+    cluster.create("clicks", assignment=[[1]], min_insync_replicas=1)
     fill(cluster.bootstrap, "clicks", 600, size=10_000)
     plan = tmp_path / "plan.json"
     plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": "clicks", "partition": 0, "replicas": [1, 2]}]}))

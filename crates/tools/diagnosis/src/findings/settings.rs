@@ -28,7 +28,8 @@ pub(crate) static REJECTS_CERTIFICATE: Kind = Kind::new(
     problem::CANNOT_CONNECT,
     "Clients that cannot connect to a broker whose certificate is not valid",
     "replace the broker's certificate first, and leave the clients' settings as they are",
-);
+)
+.failing_writes();
 
 pub(crate) static ADDRESS_SHARED: Kind = Kind::new(
     Severity::Degraded,
@@ -39,7 +40,8 @@ pub(crate) static ADDRESS_SHARED: Kind = Kind::new(
 .with_remedies(&[Remedy::Restart(
     "give each of these brokers its own host or port in advertised.listeners, and restart them one by one",
 )])
-.causing(&[problem::ERRORS_PERSIST]);
+.causing(&[problem::ERRORS_PERSIST])
+.failing_writes();
 
 pub(crate) static LISTENER_MISSING: Kind = Kind::new(
     Severity::Notice,
