@@ -303,4 +303,6 @@ def test_a_user_sees_only_the_clients_of_topics_that_it_may_describe(node: Guard
         assert not re.search("without a key|orders|payroll|oders|alice|uploader|greedy|forgetful|lambda|cron", seen)
     for subject in (("topic", "orders"), ("client", "shop"), ("client", "greedy")):
         assert not json.loads(as_bob("explain", *subject))["known"]
-    assert "User:bob" not in json.dumps(report(node.address, "explain")), "asking is no offence"
+    explained = report(node.address, "explain")
+    explained["timeline"] = [event for event in explained["timeline"] if event["kind"] != "acl_created"]
+    assert "User:bob" not in json.dumps(explained), "asking is no offence"

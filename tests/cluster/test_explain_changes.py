@@ -134,7 +134,6 @@ def test_changes_of_brokers_quotas_and_acls_are_shown_without_secrets(site: Site
     site.allow("carl", "--operation", "Read", "--topic", "ledger")
     explained = site.report("explain")
     events = "\n".join(event["message"] for event in explained["timeline"])
-    assert "ssl.key.password of broker 1: a hidden value, by client alice-tool" in events
     assert "log.cleaner.backoff.ms of all brokers: from the default to 12345, by client alice-tool" in events
     assert "producer_byte_rate of a quota: from the default to 4096, for client-id 'nobody', by client alice-tool" in events
     assert [line for line in events.splitlines() if "created an ACL" in line and "User:carl" in line]

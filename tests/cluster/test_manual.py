@@ -293,7 +293,7 @@ def consumer_problems(page: Page, site: Site) -> None:
 @scenario("docs/operating/troubleshooting.md")
 def troubleshooting(page: Page, site: Site) -> None:
     cluster, one = start_cluster(site), site["one"]
-    one.run("dohle topics --bootstrap-server $B --create --topic orders --replica-assignment 3:1,1:2")
+    one.run("dohle topics --bootstrap-server $B --create --topic orders --replica-assignment 3:1,1:2 --config min.insync.replicas=2")
     cluster["three"].stop()
     one.run(page["dohle status"], status=1)
     one.run(page["dohle explain topic"])
