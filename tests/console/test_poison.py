@@ -69,8 +69,11 @@ def test_the_poison_is_among_the_messages_of_the_suspected_partition(
             if "dohle consume " in (step["command"] or "")
         ]
 
-    step = poll("explain names the partition", advice, 180, pause_s=2)[0]
-    assert why in step["text"] and "--partition 1" in step["command"]
+    # librdkafka commits up to five seconds after it has hung, so the other partitions may be found a little earlier.
+    step = poll(
+        "explain leads with the partition", lambda: [it for it in advice()[:1] if "--partition 1" in it["command"]], 120, pause_s=2
+    )[0]
+    assert why in step["text"]
     assert '"poison"' in dohle(*step["command"].split()[1:]).stdout
 
     console.go("groups")

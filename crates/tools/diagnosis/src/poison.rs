@@ -2,12 +2,14 @@
 //!
 //! Brokers see a group's offsets, but not which record its application fails on. So nothing here names a record.
 
+use std::collections::BTreeSet;
+
 use dohle_client::admin::any_groups::GroupType;
-use dohle_protocol::group_observations::problem;
+use dohle_protocol::group_observations::{GroupProblem, problem};
 
 use crate::snapshot::ClusterSnapshot;
 
-/// The problems that a record can cause, in the order of their findings.
+/// The problems that a record can cause.
 const STALLS: [&str; 3] = [problem::STUCK, problem::NOT_FETCHING, problem::NOT_COMMITTING];
 
 /// A partition in which a group's offset stands still although a member has records to read.
@@ -34,13 +36,20 @@ pub fn why_only_near(group_type: GroupType) -> &'static str {
     }
 }
 
-/// Of each group, the partition that `explain` names comes first.
-pub(crate) fn stalls(snapshot: &ClusterSnapshot) -> Vec<Stall> {
+/// The problems that a record may have caused, with each group's suspect first.
+///
+/// A member that hangs stops in all its partitions, and they may show that in different ways. The coordinator lists first the one whose
+/// next record has waited longest, which is where the member has most likely stopped.
+pub(crate) fn suspects(snapshot: &ClusterSnapshot) -> impl Iterator<Item = &GroupProblem> {
     let problems = snapshot.observations.values().flat_map(|observed| &observed.group_problems);
-    let ordered = STALLS
-        .into_iter()
-        .flat_map(|kind| problems.clone().filter(move |it| it.kind == kind));
-    let stalls = ordered.filter(|it| it.partition >= 0).filter_map(|it| {
+    problems.filter(|it| it.partition >= 0 && STALLS.contains(&it.kind.as_str()))
+}
+
+/// The first suspect in each topic of each group.
+pub(crate) fn stalls(snapshot: &ClusterSnapshot) -> Vec<Stall> {
+    let mut seen = BTreeSet::new();
+    let firsts = suspects(snapshot).filter(|it| seen.insert((it.group.clone(), it.topic.clone())));
+    let stalls = firsts.filter_map(|it| {
         Some(Stall {
             group: it.group.clone(),
             topic: it.topic.clone()?,

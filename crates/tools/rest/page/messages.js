@@ -125,7 +125,8 @@ export function messages(topic, parameters, signal) {
     }
   }
 
-  start(false);
+  // A time leaves the form with its zone only once the form is in the page.
+  queueMicrotask(() => start(false));
   if (/^\d+:\d+$/.test(parameters.open)) openLinked(parameters.open).catch((error) => signal.aborted || toast(error.message));
   return h("div", { class: "messages" }, form, h("div", { class: "outcome" }, status, downloads), list.node, more);
 }

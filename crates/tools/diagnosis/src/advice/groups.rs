@@ -7,7 +7,7 @@ use dohle_text::duration::span_text;
 use dohle_text::shell::quoted;
 
 use super::{Case, Outcome, Step, Target};
-use crate::poison::why_only_near;
+use crate::poison::{suspects, why_only_near};
 use crate::snapshot::Group;
 
 /// The offsets around a stalled group's that are worth a look. A poll of Java's consumer returns up to 500 records.
@@ -102,10 +102,11 @@ pub(super) fn add_consumers(case: Case<'_>) -> Option<Outcome> {
     })
 }
 
-/// The partition in which the group has stalled, and its committed offset there, if a record follows that offset.
+/// The partition in which the group has most likely stopped, and its committed offset there, if a record follows that offset.
 fn stall(case: Case<'_>) -> Option<(&Group, TopicPartition, i64)> {
     let group = case.group()?;
-    let tp = TopicPartition::new(case.topic()?, problem(case)?.partition);
+    let suspect = suspects(case.snapshot).find(|it| it.group == group.id)?;
+    let tp = TopicPartition::new(suspect.topic.as_deref()?, suspect.partition);
     let offset = group.positions.get(&tp)?.offset;
     (0..*case.snapshot.ends.get(&tp)?).contains(&offset).then_some((group, tp, offset))
 }
@@ -127,7 +128,7 @@ pub(super) fn show_record(case: Case<'_>) -> Option<Outcome> {
         quoted(&tp.topic)
     );
     let text = format!(
-        "read the records around offset {offset}. Any of them may be the cause: {}",
+        "read the records around offset {offset} of {tp}. Any of them may be the cause: {}",
         why_only_near(group.group_type)
     );
     Some(Outcome::Advised(Step::command(text, command).on(record(group, &tp))))

@@ -165,7 +165,12 @@ fn no_single_record_is_blamed_for_a_stall() {
             "Any of them may be the cause: by default librdkafka",
             "share group",
         );
-        assert_eq!(crate::poison::stalls(&snapshot).len(), 1);
+        let problems = &mut snapshot.observations.entry(1).or_default().group_problems;
+        let mut later = problems[0].clone();
+        (later.kind, later.partition) = (problem::STUCK.to_owned(), 1);
+        problems.push(later);
+        assert_advice(&snapshot, problem::STUCK, "--partition 0", "--partition 1");
+        assert_eq!(Vec::from_iter(crate::poison::stalls(&snapshot).iter().map(|it| it.partition)), [0]);
         snapshot.groups[0].group_type = GroupType::Share;
         assert_advice(&snapshot, kind, "leaves its whole batch unacknowledged", "librdkafka");
     }
