@@ -72,13 +72,12 @@ def test_a_frozen_broker_is_reported_as_by_status_and_old_figures_are_marked(
     cluster.members[frozen].pause()
     with console.page.expect_response(re.compile("/api/status")) as first:
         console.page.evaluate("getSelection().removeAllRanges(); dispatchEvent(new Event('changed'))")
-    headline = first.value.json()["headline"]
+    assert "Writes succeed" not in first.value.json()["headline"]
     expect(up).to_have_text("2 of 3")
     expect(console.column("Brokers", 2).nth(frozen - 1)).to_contain_text("Not responding")
-    expect(console.main.locator(".verdict")).to_contain_text(headline)
+    first_line = status_with(cluster, "Writes with acks=all FAIL", "Voters that are unreachable").splitlines()[0]
+    expect(console.main.locator(".verdict")).to_contain_text(first_line)
     expect(age).to_be_empty()
-    assert "Writes succeed" not in headline
-    status_with(cluster, headline)
     cluster.members[1].pause()
     expect(age).to_contain_text("It may be out of date")
 

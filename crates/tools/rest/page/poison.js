@@ -23,7 +23,7 @@ export const loadStalls = (signal) => call("api/stalls", { signal }).catch(() =>
 export const stallNotice = (stalls, show) => {
   /** @param {Stall} stall */
   const item = (stall) => h("li", null, `${visible(stall.reason)}. `, button("Show the messages", () => show(stall), "small"));
-  const why = h("p", null, "It may fail on one message, or wait for something else. Its log tells which.");
+  const why = h("p", null, "The application may fail on one message, or wait for something else. Its log tells which.");
   return stalls.length > 0 && h("div", { class: "verdict bad" }, h("strong", null, "The group is stuck"), h("ul", null, stalls.map(item)), why);
 };
 
@@ -74,7 +74,7 @@ export const showAround = (name, group, { topic, partition, committed, start, en
   };
   const [earlier, later] = [pager("Earlier messages", true, 0, offset), pager("Later messages", false, offset, end ?? offset)];
   const why = committed === null ? "The group has committed nothing here, so it may have stopped at any message." : `Any of these may have stopped the group: ${group.why_only_near}.`;
-  const content = h("div", { class: "messages" }, notice("", why, " Its log may name the offset."), status, earlier.node, list.node, later.node);
+  const content = h("div", { class: "messages" }, notice("", why, " The application's log may name the offset."), status, earlier.node, list.node, later.node);
   const shown = dialog(`Messages around offset ${offset} of ${topic}, partition ${partition}`, "wide", content);
   earlier.load(BEFORE).then(() => later.load(PAGE));
 };
