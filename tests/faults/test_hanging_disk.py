@@ -97,7 +97,7 @@ def test_status_names_a_disk_that_hangs_long_before_its_timeout(tmp_path: pathli
 
     def names_the_disk() -> bool:
         report = status(cluster)
-        return report.returncode == 1 and f"node 1, {node.data}: it has not completed a sync" in report.stdout
+        return report.returncode == 1 and f"node 1, {node.data}: it has not responded" in report.stdout and "BLOCKED" in report.stdout
 
     with frozen(disk):
         cluster.wait("status names the disk", names_the_disk, 60)

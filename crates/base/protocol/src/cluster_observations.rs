@@ -134,7 +134,7 @@ pub struct DirectoryReport {
     pub problem: Option<String>,
     /// Its largest entries apart from the replicas. Unless space is low or the request asks for history, only set-aside records are listed.
     pub contents: Vec<DirectoryContent>,
-    /// For how long its disk has completed neither a waiting call nor a probe.
+    /// For how long its disk has not responded to the watchdog's small reads or syncs.
     #[field(tag = 0)]
     pub silence_ms: i64,
     pub unknown_tagged_fields: TaggedFields,

@@ -36,6 +36,9 @@ pub const RECOVERY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the calls to a disk are checked while there are any. A stall is noticed within three ticks.
 pub const WATCHDOG_TICK: Duration = Duration::from_millis(500);
 
+/// While a disk is in use, the watchdog reads from its device once in this many ticks.
+pub(crate) const READ_CHECK_TICKS: u64 = 2;
+
 /// A disk call that has not returned after this many timeouts counts as a hang, even if other calls return.
 pub(crate) const DISK_CALL_TIMEOUTS_MAX: u64 = 30;
 

@@ -8,6 +8,7 @@
 
 mod detector;
 mod io_threads;
+mod read_check;
 mod startup;
 mod watched_disk;
 
@@ -29,6 +30,7 @@ use detector::Detector;
 pub use detector::Responsiveness;
 use io_threads::IoThreads;
 pub use io_threads::thread_read_bytes;
+use read_check::ReadCheck;
 pub use startup::StartupWatch;
 pub(crate) use watched_disk::WatchedDisk;
 
@@ -197,7 +199,7 @@ impl Watchdog {
         self.responsiveness.load(Ordering::Acquire) != Responsiveness::Responsive as u8
     }
 
-    /// For how long the disk has completed neither its oldest call nor a probe. It stops growing when the disk is abandoned.
+    /// For how long the disk has completed neither its oldest call nor a probe, or not a small read. It stops when the disk is abandoned.
     pub fn silence(&self) -> Duration {
         Duration::from_millis(self.silence_ms.load(Ordering::Relaxed))
     }
@@ -397,6 +399,7 @@ fn watch(watchdog: &Weak<Watchdog>, config: WatchConfig) {
     let mut detector = Detector::new(config.timeout.div_duration_f64(tick) as u64);
     let mut state = Responsiveness::Responsive;
     let mut probe = None::<JoinHandle<()>>;
+    let mut read_check = ReadCheck::default();
     loop {
         #[expect(clippy::disallowed_methods, reason = "a hang is the absence of an event")]
         thread::sleep(tick);
@@ -410,7 +413,8 @@ fn watch(watchdog: &Weak<Watchdog>, config: WatchConfig) {
         }
         let has_old_calls = watchdog.has_old_calls();
         let before = std::mem::replace(&mut state, detector.tick(has_old_calls, probe.is_some()));
-        let silence_ms = detector.silent_ticks() * tick.as_millis() as u64;
+        let read_ticks = read_check.tick(&watchdog.disk, &watchdog.dir);
+        let silence_ms = detector.silent_ticks().max(read_ticks) * tick.as_millis() as u64;
         watchdog.silence_ms.store(silence_ms, Ordering::Relaxed);
         if state != before {
             watchdog.change(before, state);
@@ -420,7 +424,7 @@ fn watch(watchdog: &Weak<Watchdog>, config: WatchConfig) {
         }
         if probe.is_none() && has_old_calls {
             probe = watchdog.start_probe();
-        } else if probe.is_none() && watchdog.is_idle() {
+        } else if probe.is_none() && !read_check.is_running() && watchdog.is_idle() {
             drop(watchdog);
             thread::park();
         }

@@ -208,6 +208,12 @@ pub static DISK_SILENT: Kind = fault(
     "check the disk and the kernel log on that machine",
 )
 .causing(OUTAGE);
+pub static DISK_HANGS: Kind = fault(
+    "disk_hangs",
+    "Log directories whose disk hangs",
+    "check the disk and the kernel log on that machine. Other replicas take over after log.dir.io.timeout.ms",
+)
+.causing(OUTAGE);
 pub static DISK_FULL: Kind = fault("disk_full", "Log directories whose disk is full", "{explain}")
     .with_remedies(&[Remedy::FreeSpace])
     .causing(OUTAGE);

@@ -17,7 +17,7 @@ pub(crate) const SLOW_SYNC_MS: i64 = 500;
 /// The total time for which writes must have waited for a slow disk within a minute.
 pub(crate) const SLOW_SYNCS_TOTAL_MS: i64 = 15_000;
 
-/// A disk is reported as not responding when it has completed neither a waiting call nor a sync of one byte for this long.
+/// A disk is reported as hanging when it has not completed a read or a sync of one byte for this long.
 pub(crate) const DISK_SILENCE_MS: i64 = 4_000;
 
 /// A producer is limited by its requests in flight if it has the maximum for this share of the time.

@@ -6,7 +6,7 @@ use dohle_protocol::messages::balancer::BalancerResponse;
 use dohle_protocol::messages::mirror::MirrorStatus;
 use serde_json::{Value, json};
 
-use super::findings::{Finding, RECORDS_LOST, Severity};
+use super::findings::{DISK_HANGS, Finding, RECORDS_LOST, Severity};
 
 pub struct Report {
     pub cluster_id: Option<String>,
@@ -64,6 +64,7 @@ impl Report {
         let listed = self.findings.iter().filter(|finding| finding.kind.severity.is_alarm());
         let listed = Vec::from_iter(listed.map(|finding| format!("{}: {}.", finding.kind.caption, finding.count))).join(" ");
         let writes = match (self.unwritable_partitions, self.partitions) {
+            (0, _) if self.findings.iter().any(|finding| *finding.kind == DISK_HANGS) => "Writes may be BLOCKED.".to_owned(),
             (0, all) if self.unchecked_partitions > 0 => {
                 format!("Writes to {} of {all} partitions could not be checked.", self.unchecked_partitions)
             }

@@ -9,7 +9,7 @@ use dohle_text::shell::quoted;
 use indicatif::HumanBytes;
 
 use crate::advice::{Remedy, Step, shrink};
-use crate::findings::{DIRECTORY_OFFLINE, DISK_FULL, DISK_LOW, DISK_SILENT, Findings, Kind, Severity};
+use crate::findings::{DIRECTORY_OFFLINE, DISK_FULL, DISK_HANGS, DISK_LOW, DISK_SILENT, Findings, Kind, Severity};
 use crate::limits::{DISK_CONTENT_BYTES_MIN, DISK_REMEDY_SHARE_MIN, DISK_SILENCE_MS, STATUS_NAMED_MAX};
 use crate::report::{Node, NodeState};
 use crate::snapshot::ClusterSnapshot;
@@ -84,8 +84,8 @@ fn check_silence<'a>(snapshot: &'a ClusterSnapshot, id: i32, findings: &mut Find
         .flat_map(|observed| &observed.directories);
     let mut paths = Vec::new();
     for report in reports.filter(|it| it.silence_ms >= DISK_SILENCE_MS && !is_offline(&it.path)) {
-        findings.add_for_node(&DISK_SILENT, id, || {
-            let reason = format!("it has not completed a sync for {} s", report.silence_ms / 1000);
+        findings.add_for_node(&DISK_HANGS, id, || {
+            let reason = format!("it has not responded for {} s", report.silence_ms / 1000);
             (format!("node {id}, {}", report.path), reason)
         });
         paths.push(report.path.as_str());
@@ -252,7 +252,7 @@ mod tests {
             let faults = findings.iter().filter(|it| it.kind.severity == Severity::Fault);
             Vec::from_iter(faults.map(|it| format!("{}: {}", it.kind.name, it.named[0].reason)))
         };
-        let silent = ["disk_silent: it has not completed a sync for 6 s"];
+        let silent = ["disk_hangs: it has not responded for 6 s"];
         assert_eq!(faults(6_500, Some(ErrorCode::None)), silent);
         assert_eq!(faults(6_500, None), silent, "DescribeLogDirs has timed out");
         assert_eq!(faults(2_500, Some(ErrorCode::None)), [""; 0]);
