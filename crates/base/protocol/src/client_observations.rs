@@ -120,7 +120,9 @@ pub const REQUESTS_IN_FLIGHT_MAX: u32 = 5;
 #[derive(Debug, Clone, PartialEq, Message)]
 #[message(flexible = "0+")]
 pub struct ProducerWindow {
-    /// The share of the time in which it had exactly [`REQUESTS_IN_FLIGHT_MAX`].
+    /// The requests that it seems to allow in flight: [`REQUESTS_IN_FLIGHT_MAX`], or one.
+    pub size: i32,
+    /// The share of the time in which it had exactly that many.
     pub full_percent: i32,
     pub requests_per_second: i64,
     pub mean_batch_bytes: i64,

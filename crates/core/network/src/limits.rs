@@ -155,6 +155,10 @@ pub(crate) const CLIENT_WINDOW_MS: i64 = CLIENT_SLOT_MS * CLIENT_SLOTS as i64;
 /// The time between two Produce requests counts up to this length, so that a pause or a stall does not hide how a producer sends.
 pub(crate) const WINDOW_STEP_MS_MAX: u64 = 1_000;
 
+/// A producer allows only one request in flight if it has exactly one for this share of the time. Idempotent librdkafka does that for
+/// each partition whose batches have several records.
+pub(crate) const WINDOW_OF_ONE_PERCENT_MIN: i32 = 80;
+
 /// A producer's use of its requests in flight is reported once it has been sending for this long within a time slot.
 pub(crate) const WINDOW_OBSERVED_MS_MIN: u64 = 2_000;
 

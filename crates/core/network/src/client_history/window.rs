@@ -6,14 +6,15 @@ use dohle_protocol::client_observations::{ProducerWindow, REQUESTS_IN_FLIGHT_MAX
 
 use super::activity::Count;
 use super::recent::signed;
-use crate::limits::{WINDOW_OBSERVED_MS_MIN, WINDOW_STEP_MS_MAX};
+use crate::limits::{WINDOW_OBSERVED_MS_MIN, WINDOW_OF_ONE_PERCENT_MIN, WINDOW_STEP_MS_MAX};
 
-/// The time that has passed for some Produce requests of a connection, and the part of it in which the window was full.
+/// The time that has passed for some Produce requests of a connection, and the parts of it with five requests in flight, and with one.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct WindowUse {
     requests: u64,
     elapsed: Duration,
     full: Duration,
+    single: Duration,
 }
 
 impl WindowUse {
@@ -22,6 +23,7 @@ impl WindowUse {
         self.requests += other.requests;
         self.elapsed += other.elapsed;
         self.full += other.full;
+        self.single += other.single;
     }
 
     /// Summarizes the requests, with their batches of one topic. `None` if they cover too short a time.
@@ -30,8 +32,14 @@ impl WindowUse {
         let bytes = counts.iter().map(|count| count.bytes).sum::<u64>();
         let batches = counts.iter().map(|count| count.batches).sum::<u64>();
         let largest = counts.iter().map(|count| count.largest_batch_bytes).max()?;
+        let percent = |part: Duration| (100.0 * part.div_duration_f64(self.elapsed)) as i32;
+        let (size, full_percent) = match percent(self.single) {
+            single if single >= WINDOW_OF_ONE_PERCENT_MIN => (1, single),
+            _ => (REQUESTS_IN_FLIGHT_MAX.cast_signed(), percent(self.full)),
+        };
         (elapsed_ms >= WINDOW_OBSERVED_MS_MIN).then(|| ProducerWindow {
-            full_percent: (100.0 * self.full.div_duration_f64(self.elapsed)) as i32,
+            size,
+            full_percent,
             requests_per_second: signed((self.requests * 1_000).div_ceil(elapsed_ms)),
             mean_batch_bytes: signed(bytes / batches),
             largest_batch_bytes: signed(largest),
@@ -73,8 +81,10 @@ impl WindowMeter {
         self.last_change = Some(now.max(last));
         let step = now.saturating_duration_since(last).min(Duration::from_millis(WINDOW_STEP_MS_MAX));
         self.pending.elapsed += step;
-        if self.in_flight == REQUESTS_IN_FLIGHT_MAX {
-            self.pending.full += step;
+        match self.in_flight {
+            1 => self.pending.single += step,
+            REQUESTS_IN_FLIGHT_MAX => self.pending.full += step,
+            _ => {}
         }
     }
 }
@@ -109,7 +119,9 @@ mod tests {
     }
 
     #[test]
-    fn a_window_is_full_while_exactly_five_requests_wait() {
+    fn a_window_is_full_while_exactly_five_requests_wait_or_nearly_always_one() {
+        assert_eq!(measure(400, 1, 10), Some((100, 100)));
+        assert_eq!(measure(400, 1, 5), Some((0, 100)));
         assert_eq!(measure(400, 5, 10), Some((100, 500)));
         assert_eq!(measure(400, 5, 5), Some((50, 500)));
         assert_eq!(measure(400, 4, 10), Some((0, 400)));

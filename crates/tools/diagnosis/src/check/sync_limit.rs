@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use dohle_protocol::client_observations::{ClientTraffic, ProducerWindow, REQUESTS_IN_FLIGHT_MAX};
+use dohle_protocol::client_observations::{ClientTraffic, ProducerWindow};
 use indicatif::HumanBytes;
 
 use crate::Subject;
@@ -51,7 +51,7 @@ pub(super) fn check(snapshot: &ClusterSnapshot, findings: &mut Findings) {
 
 /// The time from a request to its response, if the producer cannot send more without larger batches.
 fn limiting_response_ms(window: &ProducerWindow, timestamp_age_ms: i64) -> Option<i64> {
-    let response_ms = (1_000 * i64::from(REQUESTS_IN_FLIGHT_MAX)).checked_div(window.requests_per_second)?;
+    let response_ms = (1_000 * i64::from(window.size)).checked_div(window.requests_per_second)?;
     let is_window_full = window.full_percent >= WINDOW_FULL_PERCENT_MIN;
     let are_batches_full = window.mean_batch_bytes.saturating_mul(100) >= window.largest_batch_bytes.saturating_mul(FULL_BATCH_PERCENT_MIN);
     let are_records_queued = timestamp_age_ms >= QUEUED_MS_MIN.max(QUEUED_RESPONSES_MIN * response_ms);
@@ -68,9 +68,13 @@ fn describe_limit(snapshot: &ClusterSnapshot, traffic: &ClientTraffic) -> Option
     if sync_ms <= 0 || sync_ms.saturating_mul(SYNCS_PER_RESPONSE_MAX) < response_ms {
         return None;
     }
-    let bytes_per_second = window.mean_batch_bytes.saturating_mul(1_000 * i64::from(REQUESTS_IN_FLIGHT_MAX)) / sync_ms;
+    let bytes_per_second = window.mean_batch_bytes.saturating_mul(1_000 * i64::from(window.size)) / sync_ms;
+    let requests = match window.size {
+        1 => "its one request in flight waits".to_owned(),
+        size => format!("its {size} requests in flight wait"),
+    };
     Some(format!(
-        "its records for topic {} queue up, because its {REQUESTS_IN_FLIGHT_MAX} requests in flight wait for syncs of {sync_ms} ms. With \
+        "its records for topic {} queue up, because {requests} for syncs of {sync_ms} ms. With \
          batches of {}, a partition can take at most {}/s",
         traffic.topic,
         HumanBytes(window.mean_batch_bytes.unsigned_abs()),
@@ -98,6 +102,7 @@ mod tests {
             topic: "t".to_owned(),
             timestamp_age_ms: 8_000,
             windows: vec![ProducerWindow {
+                size: 5,
                 full_percent: 95,
                 requests_per_second: 250,
                 mean_batch_bytes: 16 << 10,
@@ -138,6 +143,18 @@ mod tests {
             assert_eq!(found(subject, Some(8), |_| {}), [expected]);
         }
         assert!(found(Some(Subject::Broker(3)), Some(8), |_| {}).is_empty());
+    }
+
+    #[test]
+    fn a_producer_with_one_request_in_flight_gets_a_fifth() {
+        let found = found(None, Some(8), |it| {
+            (it.windows[0].size, it.windows[0].requests_per_second) = (1, 50)
+        })
+        .concat();
+        assert!(
+            found.contains("its one request in flight waits") && found.ends_with("1.95 MiB/s"),
+            "{found}"
+        );
     }
 
     #[test]
