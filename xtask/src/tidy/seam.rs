@@ -49,6 +49,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("storage/src/committer.rs", "thread::"),
     ("storage/src/watchdog.rs", "thread::"),
     ("storage/src/watchdog/io_threads.rs", "thread::"),
+    ("storage/src/watchdog/read_check.rs", "thread::"),
     ("storage/src/journal/background.rs", "thread::"),
     ("storage/src/write_back.rs", "thread::"),
     ("storage/src/watchdog/startup.rs", "thread::"),

@@ -139,7 +139,7 @@ impl Watcher {
         // After a change, a proof must hold for both settings, and only the higher minimum shows that the partition takes writes.
         let mut settings = topics::durabilities(&self.shared, &name.topic, whole_at.saturating_sub(PROPAGATION_TIME)..now());
         settings.sort_by_key(|it| it.min_isr);
-        let mut states = Vec::from_iter(settings.into_iter().map(|it| state_of(&self.shared, &name, partition, it)));
+        let mut states = Vec::from_iter(settings.iter().map(|it| state_of(&self.shared, &name, partition, it)));
         let state = states.pop().expect("some settings are always in force");
         if partition.leader >= 0 && state.replicas.iter().all(|it| it.is_up && it.is_in_sync) {
             *whole_at = now();
@@ -164,7 +164,7 @@ impl Watcher {
     }
 }
 
-fn state_of(shared: &Shared, name: &TopicPartition, partition: &PartitionDescription, settings: Durability) -> State {
+fn state_of(shared: &Shared, name: &TopicPartition, partition: &PartitionDescription, settings: &Durability) -> State {
     let cluster = &shared.cluster;
     let broker_policy = cluster.setting("log.flush.policy");
     let is_degraded = partition.leader < 0 || partition.replicas.iter().any(|id| !cluster.node(*id as MachineId).is_ready());

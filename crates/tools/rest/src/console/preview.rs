@@ -112,15 +112,15 @@ pub(super) fn shown(found: &Found<Preview>) -> Value {
 
 /// Pairs of a name and a value, as far as the limits allow.
 pub(super) fn headers(record: &ConsumerRecord) -> Value {
-    let mut room = CONSOLE_HEADERS_BYTES_MAX;
+    let mut remaining = CONSOLE_HEADERS_BYTES_MAX;
     let mut shown = Vec::new();
     for header in record.headers.iter().take(CONSOLE_HEADERS_MAX) {
-        if room == 0 {
+        if remaining == 0 {
             break;
         }
         let mut part = |bytes: &[u8]| {
-            let beginning = Beginning::of(bytes, room);
-            room -= beginning.bytes.len();
+            let beginning = Beginning::of(bytes, remaining);
+            remaining -= beginning.bytes.len();
             beginning.to_json()
         };
         let name = part(&header.key);

@@ -150,7 +150,7 @@ fn a_leader_that_is_alone_in_sync_counts_what_it_has_synced() {
 }
 
 #[test]
-fn acks_one_skips_the_sync_only_beside_another_replica_and_commits_nothing() {
+fn acks_one_skips_the_sync_only_with_another_replica_and_commits_nothing() {
     let mut partition = leader_of_three(&[1, 2], 1);
     let by_default = PartitionConfig {
         acks_one_skips_sync: true,

@@ -240,8 +240,9 @@ fn plan(admin: Admin, preview: Preview, resource: Resource, changes: [ConfigChan
 fn shown(key: &str, value: Option<&String>) -> Value {
     let Some(value) = value else { return "the default".into() };
     match value.parse::<i64>() {
-        Ok(number @ 0..i64::MAX) if key.ends_with(".ms") => json!([value, " (", {"duration_ms": number}, ")"]),
-        Ok(number @ 0..i64::MAX) if key.ends_with(".bytes") => json!([value, " (", {"bytes": number}, ")"]),
+        Ok(..0 | i64::MAX) => value.as_str().into(),
+        Ok(number) if key.ends_with(".ms") => json!([value, " (", {"duration_ms": number}, ")"]),
+        Ok(number) if key.ends_with(".bytes") => json!([value, " (", {"bytes": number}, ")"]),
         _ => value.as_str().into(),
     }
 }
