@@ -30,6 +30,7 @@ LOCAL_GIB = 4 if QUICK else 8
 FIRST_BYTES, RUN_BYTES_MAX = (1 << 20, 1 << 20) if QUICK else (4 << 20, 400 << 20)
 # Those of the tables, in the order in which they take turns.
 COLUMNS = (os.environ.get("DOHLE_BENCH_COLUMNS") or "dohle,os,kafka,floor").split(",")
+CLUSTER_COLUMNS = [name for name in COLUMNS if name != "floor"]
 
 
 @dataclasses.dataclass(eq=False)
@@ -135,10 +136,6 @@ class Comparison:
     kafka: Zones | None
     elsewhere: Sequence[Path]
 
-    @property
-    def columns(self) -> list[str]:
-        return [name for name in COLUMNS if name != "floor"]
-
     @contextlib.contextmanager
     def target(self, name: str, partitions: int = PARTITIONS) -> Iterator[Target]:
         """A new topic for that column."""
@@ -155,7 +152,7 @@ class Comparison:
     @contextlib.contextmanager
     def targets(self, partitions: int = PARTITIONS) -> Iterator[dict[str, Target]]:
         with contextlib.ExitStack() as stack:
-            yield {name: stack.enter_context(self.target(name, partitions)) for name in self.columns}
+            yield {name: stack.enter_context(self.target(name, partitions)) for name in CLUSTER_COLUMNS}
 
     def run(self, load: Load, seconds: int, partitions: int = PARTITIONS) -> Reports:
         with self.targets(partitions) as targets:

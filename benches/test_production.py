@@ -7,7 +7,22 @@ from collections.abc import Iterator
 
 import pytest
 
-from comparison import COLUMNS, MARKS, PARTITIONS, STEADY_S, TOOL_S, Comparison, Load, Reports, Site, Target, rehearsed, turns, values
+from comparison import (
+    CLUSTER_COLUMNS,
+    COLUMNS,
+    MARKS,
+    PARTITIONS,
+    STEADY_S,
+    TOOL_S,
+    Comparison,
+    Load,
+    Reports,
+    Site,
+    Target,
+    rehearsed,
+    turns,
+    values,
+)
 from page import Page
 from peers import Floor
 from plan import BUSY_RATE, LIGHT_RATE, SLOW_MS, VERY_SLOW_MS
@@ -93,11 +108,13 @@ def test_latency_on_local_disks(site: Site, local: Comparison, page: Page) -> No
     page.production.add(f"{what}: broker CPU per record", "µs", values(reports, "cpu"), [CPU_GOAL], key="cpu")
 
 
-def test_latency_with_many_partitions(site: Site, local: Comparison, page: Page) -> None:
+@pytest.mark.timeout(600)
+def test_latency_with_many_partitions(site: Site, page: Page) -> None:
     """The columns do not take turns, so that none shares the machine with the idle partitions of another."""
     reports: Reports = {}
-    for name in local.columns:
-        with local.target(name, MANY_PARTITIONS) as target:
+    for name in CLUSTER_COLUMNS:
+        with site.comparison() as local, local.target(name, MANY_PARTITIONS) as target:
+            target.brokers.write_to_all(target.topic, MANY_PARTITIONS)
             reports |= turns(rehearsed({name: target}, site.steady), site.steady, STEADY_S)
     what = f"{BUSY_RATE:,} records/s, {MANY_PARTITIONS:,} partitions"
     page.production.add(f"{what}: p99", "ms", values(reports, "p99"))

@@ -99,7 +99,5 @@ def cloud_volume(gibibytes: int) -> Iterator[CloudVolume]:
         stack.enter_context(process)
         stack.callback(process.kill)
         assert process.stdout.readline(), "the volume could not be mounted"
-        # It ends by itself once the file system has written its last block.
-        stack.callback(process.wait, 60)
         stack.callback(run, "umount", "--lazy", image)
         yield CloudVolume(stack.enter_context(mounted(image)), process)

@@ -6,12 +6,14 @@ import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from confluent_kafka import Producer
 from confluent_kafka.admin import ConfigResource
 
 from distant_link import HOST, DistantLink
 from harness.certificates import Authority
-from harness.cluster import Cluster, Member
+from harness.cluster import WAIT_S, Cluster, Member
 from harness.kafka import SCRIPT, tool
+from harness.load import QUIET
 from harness.node import BINARY
 from harness.ports import free_port
 from peers import KAFKA_DELETES_AT_ONCE, wait_until_deleted
@@ -113,6 +115,13 @@ class Zones(Cluster):
     def config(self, topic: str) -> dict[str, str]:
         resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
         return {key: entry.value for key, entry in self.admin().describe_configs([resource])[resource].result(60).items()}
+
+    def write_to_all(self, topic: str, partitions: int) -> None:
+        """Returns once every follower fetches. The followers of a new topic are in sync before they have opened their logs."""
+        producer, errors = Producer({"bootstrap.servers": self.bootstrap, "acks": "all", **QUIET}), []
+        for partition in range(partitions):
+            producer.produce(topic, b"", partition=partition, on_delivery=lambda error, _: errors.append(error))
+        assert producer.flush(WAIT_S) == 0 and not any(errors), f"{self.name} does not take records: {set(map(str, errors))}"
 
     @contextlib.contextmanager
     def topic(self, partitions: int, elsewhere: Sequence[Path] = (), **config: str) -> Iterator[str]:
