@@ -3,7 +3,7 @@
 import { call, cluster, live } from "./api.js";
 import { chart } from "./chart.js";
 import { explainLink } from "./diagnosis.js";
-import { bar, button, figures, h, heading, muted, notice, replace, section, select, topicLink } from "./dom.js";
+import { badge, bar, button, figures, h, heading, muted, notice, replace, section, select, topicLink } from "./dom.js";
 import { count, counted, partitionList, sum, visible } from "./format.js";
 import { isRebalancing, stateBadge, typeName } from "./groups.js";
 import { deleteGroup, moveOffset, resetList, resetOffsets } from "./offsets.js";
@@ -71,7 +71,7 @@ export function group(parameters, signal) {
     const isSettled = !isRebalancing(now.state);
     if (isSettled && JSON.stringify(seen.at(-1)?.members) !== JSON.stringify(now.members)) seen = [...seen.slice(-99), now];
     const facts = [["Members", count(now.members.length)], ["Total lag", count(lag)], ["Assignor", visible(now.assignor) || "–"]];
-    if (now.isolation_level) facts.push(["Isolation", now.isolation_level]);
+    if (now.isolation_level) facts.push(["Isolation", badge(now.isolation_level)]);
     if (now.quota) facts.push(["Throttled by", now.quota]);
     // The coordinator's finding may be a few seconds older than the offsets.
     const stuck = (await stalling).filter((stall) => stall.group === name && now.members.length > 0 && positionOf(stall) && positionOf(stall).lag !== 0);
