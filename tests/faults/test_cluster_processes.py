@@ -177,8 +177,9 @@ def test_f17_a_clock_jumps(tmp_path, own, rounds):
 
 
 def test_a_broker_that_is_gone_after_a_crash_of_all_is_named_and_can_be_done_without(tmp_path, own):
-    """The others do not know whether it had more."""
-    cluster = own(DohleCluster(tmp_path / "cluster", broker_session_timeout_ms=1000, broker_heartbeat_interval_ms=300)).start()
+    """Without syncs, the others do not know whether it had more."""
+    timings = {"broker_session_timeout_ms": 1000, "broker_heartbeat_interval_ms": 300}
+    cluster = own(DohleCluster(tmp_path / "cluster", log_flush_policy="os", **timings)).start()
     cluster.create("t", 3)
     cluster.kill()
     *others, gone = cluster.members.values()

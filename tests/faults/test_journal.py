@@ -52,7 +52,7 @@ def assert_has_all(node: Node, topic: JournaledTopic) -> None:
 
 @pytest.mark.parametrize("disk", ["ext4", pytest.param("xfs", marks=pytest.mark.long)], indirect=True)
 def test_a_start_restores_records_and_a_clean_stop_leaves_only_segments(node: Node, disk: PowerCutDisk) -> None:
-    meta = (node.data / "meta.properties").read_text()
+    meta = (node.data / "meta.properties").read_text().removesuffix(f"{FENCE}\n")
     topic = journaled(node, partitions=10)
     cut_power(node, disk)
     assert (node.data / "meta.properties").read_text() == f"{meta}{FENCE}\n"

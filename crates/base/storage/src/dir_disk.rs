@@ -389,6 +389,10 @@ impl Disk for DirDisk {
         self.disk.free_bytes(dir)
     }
 
+    fn next_data(&self, path: &Path, position: u64) -> io::Result<Option<u64>> {
+        self.disk.next_data(path, position)
+    }
+
     fn create_write_through(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn WriteThroughFile>> {
         self.disk.create_write_through(path, bytes)
     }

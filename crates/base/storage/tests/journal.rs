@@ -7,14 +7,15 @@ mod power_cuts;
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{BrokerId, Offset, PartitionIndex};
 use dohle_storage::disk::Operation;
 use dohle_storage::journal::{self, ReplayMode};
-use dohle_storage::{Disk, FaultyDisk, Syncable};
+use dohle_storage::{Disk, FaultyDisk, LogDir, OpenState, PartitionLog, RealDisk, Syncable};
 
-use crate::fixture::compaction::put;
-use crate::fixture::{NOW_MS, append, append_marker, transactional_batch};
+use crate::fixture::compaction::{keyed, put};
+use crate::fixture::{NOW_MS, append, append_marker, identity, transactional_batch};
 use directory::{DATA, Directory, JOURNAL};
 
 const SEGMENT: &str = "/data/topic-0/00000000000000000000.log";
@@ -329,6 +330,39 @@ fn the_fence_stays_until_the_segments_are_complete_wherever_a_shutdown_is_cut() 
             break;
         }
     }
+}
+
+#[test]
+fn a_replay_on_a_real_disk_finds_frames_beyond_the_first_megabytes() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = || LogDir::open(Arc::new(RealDisk::new()), folder.path(), "cluster", BrokerId(1)).unwrap();
+    let dir = open();
+    dir.journal().enable(32 << 20);
+    let path = dir.partition_dir("topic", PartitionIndex(0));
+    let mut log = PartitionLog::open(
+        dir.disk().clone(),
+        path.clone(),
+        identity(),
+        Arc::default(),
+        OpenState::default(),
+        NOW_MS,
+    )
+    .unwrap();
+    log.attach_journal(dir.journal());
+    log.set_journaled(true);
+    log.on_parent_synced();
+    for _ in 0..50 {
+        append(&mut log, keyed(&[("key", Some(&"x".repeat(100_000)))]));
+        let target = log.take_journal_target(1).unwrap();
+        target.sync(&**dir.disk()).unwrap();
+        log.on_synced(&target);
+    }
+    let segment = path.join("00000000000000000000.log");
+    let complete = std::fs::read(&segment).unwrap();
+    drop((log, dir));
+    std::fs::remove_file(&segment).unwrap();
+    open();
+    assert!(std::fs::read(&segment).unwrap() == complete);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use dohle_protocol::id::Offset;
 
 use super::format::{BLOCK, Entry, Frame, HEADER_POSITIONS, Header, RING_POSITION};
 use crate::blocks::BLOCK_BYTES;
-use crate::disk::DiskFile;
+use crate::disk::{Disk, DiskFile};
 use crate::limits;
 
 /// An entry's position in the journal: the LSN of its frame, and its index in that frame.
@@ -31,8 +32,10 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Opens and scans the journal. Fails with `InvalidData` if no part of it can be replayed.
-    pub(super) fn open(file: Arc<dyn DiskFile>) -> io::Result<Reader> {
+    pub(super) fn open(disk: &dyn Disk, path: &Path) -> io::Result<Reader> {
+        let file = disk.file(path.to_owned());
         let found = file.len()?;
+        let written_end = written_end(disk, path, found)?;
         let mut headers = Vec::new();
         for position in HEADER_POSITIONS {
             headers.extend(file.read_at(position, BLOCK_BYTES).ok().and_then(|block| Header::decode(&block)));
@@ -52,7 +55,13 @@ impl Reader {
             revocations: BTreeMap::new(),
             corrupt_at: None,
         };
-        reader.scan()?;
+        // A ring with unwritten blocks has not wrapped around yet.
+        let is_first_lap = written_end < expected && header.start < header.ring_bytes;
+        reader.scan(if is_first_lap {
+            written_end - RING_POSITION
+        } else {
+            header.start + header.ring_bytes
+        })?;
         Ok(reader)
     }
 
@@ -79,10 +88,10 @@ impl Reader {
         Ok(())
     }
 
-    /// Finds the replayable frames and the revocations. Searches the whole ring, since a valid frame proves that all earlier ones were once
-    /// complete.
-    fn scan(&mut self) -> io::Result<()> {
-        let mut rest = self.header.start..self.header.start + self.header.ring_bytes;
+    /// Finds the replayable frames and the revocations. Searches up to the LSN `end`, since a valid frame proves that all earlier ones
+    /// were once complete.
+    fn scan(&mut self, end: u64) -> io::Result<()> {
+        let mut rest = self.header.start..end;
         while let Some((frame, entries)) = self.next_frame(&mut rest)? {
             let expected = std::mem::replace(&mut self.replayable.end, rest.start);
             if frame.lsn > expected {
@@ -163,6 +172,15 @@ impl Reader {
         }
         Ok(entries)
     }
+}
+
+/// A position from which the file has never been written, or `length`. It spares a quiet node from reading its whole journal.
+fn written_end(disk: &dyn Disk, path: &Path, length: u64) -> io::Result<u64> {
+    let mut end = 2 * limits::JOURNAL_FILL_BYTES;
+    while end < length && disk.next_data(path, end)?.is_some() {
+        end *= 2;
+    }
+    Ok(end.min(length))
 }
 
 fn invalid(problem: String) -> io::Error {

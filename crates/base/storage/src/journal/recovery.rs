@@ -96,7 +96,7 @@ pub fn incomplete_segments(disk: &dyn Disk, dir: &Path, segments: &[PathBuf]) ->
         return Ok(incomplete);
     }
     let files: BTreeMap<_, _> = segments.iter().map(|path| (path, disk.file(path.clone()))).collect();
-    Reader::open(disk.file(path))?.for_each_entry(|entry| {
+    Reader::open(disk, &path)?.for_each_entry(|entry| {
         let path = segment_path(dir, entry.subject());
         if let Entry::Append { position, bytes, .. } = entry
             && let Some(file) = files.get(&path)
@@ -136,7 +136,7 @@ fn open(disk: &dyn Disk, dir: &Path) -> io::Result<(Option<Reader>, Option<Strin
         let is_lost = is_fenced && disk.len(&dir.join(DONE_FILE_NAME))?.is_none();
         return Ok((None, is_lost.then(|| "it is missing".to_owned())));
     }
-    let reader = match Reader::open(disk.file(path)) {
+    let reader = match Reader::open(disk, &path) {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => return Ok((None, Some(error.to_string()))),
         result => result.map_err(|error| io::Error::new(error.kind(), format!("cannot read {FILE_NAME}: {error}")))?,
     };
@@ -204,7 +204,7 @@ fn apply(disk: &dyn Disk, dir: &Path, siblings: &[PathBuf], reader: &mut Reader,
             Entry::Create { segment, folder, .. } => replay.create(&path, segment, folder),
             Entry::Revoke { .. } => Ok(()),
         };
-        result.or_else(|error| replay.skip_or_fail(&path, error))
+        result.or_else(|error| replay.skip_or_fail(&path, &error))
     })?;
     replay.finish()
 }
@@ -257,7 +257,7 @@ impl Replay<'_> {
     }
 
     /// A removed or truncated segment affects only its own partition, whose recovery reports the loss.
-    fn skip_or_fail(&mut self, path: &Path, error: io::Error) -> io::Result<()> {
+    fn skip_or_fail(&mut self, path: &Path, error: &io::Error) -> io::Result<()> {
         let message = format!("{}: {error}", path.display());
         if self.mode == ReplayMode::Strict && error.kind() != io::ErrorKind::NotFound {
             return Err(io::Error::new(error.kind(), message));
@@ -286,7 +286,7 @@ impl Replay<'_> {
                     .and_then(|()| unless_deleted(metadata.sync_data()))
                     .and_then(|_| disk.sync_dir(log));
             }
-            synced.or_else(|error| self.skip_or_fail(path, error))?;
+            synced.or_else(|error| self.skip_or_fail(path, &error))?;
         }
         for log in self.skipped.keys().filter_map(|path| path.parent()) {
             // The checkpoints may be older than the skipped records, so without this marker the replica would not notice their loss.

@@ -7,7 +7,7 @@ use std::{fmt, io};
 
 use dohle_protocol::id::{BrokerId, Offset, PartitionIndex};
 use dohle_storage::disk::Scheduler;
-use dohle_storage::{Committer, FaultyDisk, LogConfig, LogDir, LogDirError, OpenError, OpenState, PartitionLog};
+use dohle_storage::{Committer, Disk, FaultyDisk, LogConfig, LogDir, LogDirError, OpenError, OpenState, PartitionLog};
 use dohle_storage::{SyncState, SyncTarget, Syncable, WriteBuffers};
 use parking_lot::Mutex;
 
