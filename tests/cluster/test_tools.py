@@ -97,7 +97,8 @@ def test_an_unclean_election_makes_a_lagging_replica_lead(cluster, topic, tools)
     second = cluster.members[2]
     second.kill()
     cluster.wait("the second replica is out of sync", lambda: cluster.partitions(topic)[0].isr == {1})
-    produce(cluster, topic, [b"one"])
+    # Until the leader has committed alone, the second replica is eligible.
+    produce(cluster, topic, [b"one"], acks="all")
     cluster.members[1].kill()
     second.start()
     cluster.wait("nobody leads", lambda: cluster.partitions(topic, [3])[0].leader == -1)
@@ -107,8 +108,8 @@ def test_an_unclean_election_makes_a_lagging_replica_lead(cluster, topic, tools)
     cluster.wait_for_leaders(topic, {2})
 
 
-def produce(cluster, topic, values):
-    producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "1"})
+def produce(cluster, topic, values, acks="1"):
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": acks})
     for value in values:
         producer.produce(topic, value, partition=0)
     assert producer.flush(WAIT_S) == 0

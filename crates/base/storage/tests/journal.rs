@@ -162,7 +162,7 @@ fn a_torn_last_frame_ends_the_journal_and_one_header_is_enough() {
         let disk = with_three_frames();
         corrupt_block(&disk, block);
         assert_eq!(values_after_start(&disk, 0), expected);
-        assert!(!is_fenced(&disk) && !has_journal(&disk));
+        assert!(disk.len(Path::new("/data/dohle.journal.kept")).unwrap().is_none());
     }
 }
 

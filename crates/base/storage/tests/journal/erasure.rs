@@ -115,7 +115,7 @@ fn a_power_cut_at_any_point_of_an_erasure_loses_nothing_and_the_next_start_erase
             for seed in 0..4 {
                 let disk = subject.directory.disk.crash_with_torn_sectors(seed);
                 subject.assert_others_survive(&disk);
-                assert_eq!(disk.len(Path::new(JOURNAL)).unwrap(), None);
+                assert!(!has_secret(&disk));
             }
             if !subject.directory.dir.disk().is_offline() {
                 assert!(!has_secret(&subject.directory.disk.crash(0)), "{earlier_frames}, {cut_after}");
