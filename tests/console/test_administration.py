@@ -215,6 +215,7 @@ def test_a_tombstone_without_a_partition_goes_wherever_its_key_is(console: Conso
     console.fill(key="a'b")
     if how == "button":
         console.submit()
+        expect(console.page.get_by_text("which took 3 more tombstones")).to_be_visible()
     else:
         run_in_shell(console.dialog.locator("code").text_content())
     assert dohle("consume", topic, "--bootstrap-server", node.address, "--from", "1").stdout == "null\n" * 4

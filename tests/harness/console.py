@@ -97,6 +97,7 @@ class Console:
     def change(self, how, name, /, **values):
         """Opens a dialog and fills it. `how` says whether its button does the work, or the command that it shows."""
         self.press(name)
+        expect(self.dialog).to_be_visible()
         self.fill(**values)
         if how == "button":
             self.submit()
