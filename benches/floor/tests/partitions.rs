@@ -19,6 +19,7 @@ impl Drop for Floor {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "nothing announces that another process listens")]
 fn the_name_of_a_topic_gives_its_partitions() {
     // No other test takes a port on this address.
     let [_, high, middle, low] = std::process::id().to_be_bytes();
