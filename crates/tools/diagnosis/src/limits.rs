@@ -117,3 +117,12 @@ pub(crate) const CERTIFICATE_SOON_DIVISOR: i64 = 4;
 
 /// The difference between two brokers' clocks that is reported.
 pub(crate) const CLOCK_SKEW_MS: i64 = 60_000;
+
+/// A group waits for pending offsets if a consumer was refused them within this time. Clients retry every few seconds at most.
+pub(crate) const PENDING_OFFSETS_MS: i64 = 10_000;
+
+/// More consumers cannot help a group that has this share of its lag in one partition.
+pub(crate) const LAG_SKEW_PERCENT: i64 = 80;
+
+/// A producer is reported if its timestamps are so far in the future.
+pub(crate) const TIMESTAMP_AHEAD_MS: i64 = 300_000;

@@ -42,7 +42,12 @@ pub fn why_only_near(group_type: GroupType) -> &'static str {
 /// next record has waited longest, which is where the member has most likely stopped.
 pub(crate) fn suspects(snapshot: &ClusterSnapshot) -> impl Iterator<Item = &GroupProblem> {
     let problems = snapshot.observations.values().flat_map(|observed| &observed.group_problems);
-    problems.filter(|it| it.partition >= 0 && STALLS.contains(&it.kind.as_str()))
+    problems.filter(move |it| it.partition >= 0 && STALLS.contains(&it.kind.as_str()) && !waits_for_offsets(snapshot, it))
+}
+
+/// Whether the problem is a stall that no record has caused: the consumer cannot get its offsets.
+pub(crate) fn waits_for_offsets(snapshot: &ClusterSnapshot, it: &GroupProblem) -> bool {
+    STALLS.contains(&it.kind.as_str()) && snapshot.has_pending_offsets(&it.group)
 }
 
 /// The first suspect in each topic of each group.

@@ -17,9 +17,10 @@ use dohle_protocol::messages::balancer::BalancerResponse;
 use dohle_protocol::messages::mirror::MirrorStatus;
 use dohle_protocol::node_report::NodeReport;
 use dohle_protocol::observations::Observations;
+use dohle_protocol::placement::partition_of;
 
 use crate::group_state::{ObservedGroups, PartitionLag};
-use crate::limits::STATUS_VOTER_SILENCE;
+use crate::limits::{PENDING_OFFSETS_MS, STATUS_VOTER_SILENCE};
 use crate::report::Missing;
 
 const SILENCE_MS: i64 = STATUS_VOTER_SILENCE.as_millis() as i64;
@@ -200,6 +201,24 @@ impl ClusterSnapshot {
     /// The name of a quota that throttles a member of the group.
     pub(crate) fn quota_of(&self, group: &str) -> Option<&str> {
         self.observed_groups.quota(self.members.get(group)?)
+    }
+
+    /// Whether a consumer of the group keeps being refused its offsets, because an open transaction has committed some.
+    pub(crate) fn has_pending_offsets(&self, group: &str) -> bool {
+        self.observations.values().any(|observed| {
+            let mut errors = observed.client_problems.iter().filter(|it| it.group.as_deref() == Some(group));
+            errors.any(|it| it.cause == "UNSTABLE_OFFSET_COMMIT" && observed.now_ms.saturating_sub(it.last_ms) < PENDING_OFFSETS_MS)
+        })
+    }
+
+    /// The transaction with the group's pending offsets, if only one of the long ones has written to its partition of `__consumer_offsets`.
+    pub(crate) fn transaction_with_offsets(&self, group: &str) -> Option<&(String, TransactionDescription)> {
+        let topic = self.metadata.topics.get("__consumer_offsets")?;
+        let count = i32::try_from(topic.partitions.len()).ok().filter(|count| *count > 0)?;
+        let tp = TopicPartition::new(topic.name.clone(), partition_of(group, count));
+        let mut candidates = self.transactions.iter().filter(|(_, it)| it.partitions.contains(&tp));
+        let first = candidates.next();
+        first.filter(|_| candidates.next().is_none() && self.has_pending_offsets(group))
     }
 
     /// Whether the group has no members because its running consumers assign their partitions themselves.

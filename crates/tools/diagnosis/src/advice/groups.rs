@@ -6,7 +6,10 @@ use dohle_protocol::group_observations::GroupProblem;
 use dohle_text::duration::span_text;
 use dohle_text::shell::quoted;
 
-use super::{Case, Outcome, Step, Target};
+use super::{Case, Outcome, SERVER, Step, Target};
+use crate::Subject;
+use crate::group_state::total_lag;
+use crate::limits::LAG_SKEW_PERCENT;
 use crate::poison::{suspects, why_only_near};
 use crate::snapshot::Group;
 
@@ -85,10 +88,34 @@ pub(super) fn speed_up_consumers(case: Case<'_>) -> Option<Outcome> {
     })
 }
 
+/// The one of several partitions that has nearly all of the group's lag, and its share in percent. A share group can spread even that.
+fn skewed_partition(case: Case<'_>) -> Option<(TopicPartition, i64)> {
+    let lags = case
+        .snapshot
+        .lags(case.group().filter(|group| group.group_type != GroupType::Share)?);
+    let worst = lags.iter().max_by_key(|it| it.records)?;
+    let percent = worst.records?.saturating_mul(100) / total_lag(&lags)?.max(1);
+    let has_others = case.snapshot.metadata.topics.get(&*worst.partition.topic)?.partitions.len() > 1;
+    (has_others && percent >= LAG_SKEW_PERCENT).then(|| (worst.partition.clone(), percent))
+}
+
+pub(super) fn check_keys(case: Case<'_>) -> Option<Outcome> {
+    let (tp, _) = skewed_partition(case)?;
+    let text = format!("see whether {tp} gets most of the writes, as it does if many records have the same key, such as an empty one");
+    Some(Outcome::Advised(Step::command(
+        text,
+        Subject::Topic(tp.topic.to_string()).command(SERVER),
+    )))
+}
+
 pub(super) fn add_consumers(case: Case<'_>) -> Option<Outcome> {
     let (group, topic) = (case.group()?, case.topic()?);
     if case.snapshot.quota_of(&group.id).is_some() {
         return None;
+    }
+    if let Some((tp, percent)) = skewed_partition(case) {
+        let reason = format!("adding consumers, because {percent}% of the lag is in {tp}, which only one member can read");
+        return Some(Outcome::Withheld(reason));
     }
     let partitions = case.snapshot.metadata.topics.get(topic)?.partitions.len();
     Some(match group.members? {
@@ -169,6 +196,14 @@ pub(super) fn abort_transaction(case: Case<'_>) -> Option<Outcome> {
         Some(producer_id) => transaction.producer_id == producer_id,
         None => *id == case.finding.named[0].what,
     });
+    let group = case
+        .group()
+        .filter(|group| blocking.is_none() && case.snapshot.has_pending_offsets(&group.id));
+    let found = group.map_or(found, |group| case.snapshot.transaction_with_offsets(&group.id));
+    if group.is_some() && found.is_none() {
+        let command = "dohle transactions {server} list --duration-filter 20000";
+        return Some(Outcome::Advised(Step::command("to find the transaction", command)));
+    }
     let Some((id, transaction)) = found else {
         let command = format!("dohle transactions {{server}} find-hanging --topic={}", quoted(case.topic()?));
         return Some(Outcome::Advised(Step::command(

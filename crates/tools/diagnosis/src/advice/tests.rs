@@ -2,6 +2,7 @@
 
 use dohle_client::TopicPartition;
 use dohle_client::admin::any_groups::{GroupType, Position};
+use dohle_client::admin::groups::MemberDescription;
 use dohle_client::admin::log_dirs::{LogDirDescription, LogDirReplica};
 use dohle_protocol::ErrorCode;
 use dohle_protocol::client_observations::ClientProblem;
@@ -191,4 +192,56 @@ fn consumers_are_not_added_beyond_the_partitions() {
 fn a_name_that_looks_like_the_placeholder_stays_as_it_is() {
     let step = super::Step::command("", crate::Subject::Client("it's {server}".to_owned()).command(super::SERVER));
     assert_eq!(step.to_text("-b"), r"dohle explain client 'it'\''s {server}' -b");
+}
+
+#[test]
+fn no_record_is_blamed_while_the_offsets_are_pending_in_a_transaction() {
+    let mut snapshot = with_group(problem::NOT_FETCHING, 1 << 30);
+    snapshot.ends.insert(TopicPartition::new("t", 0), 9);
+    let observed = snapshot.observations.entry(1).or_default();
+    observed.group_problems[0].partition = 0;
+    observed.client_problems.push(ClientProblem {
+        cause: "UNSTABLE_OFFSET_COMMIT".to_owned(),
+        group: Some("g".to_owned()),
+        ..ClientProblem::default()
+    });
+    assert_advice(&snapshot, problem::BLOCKED, "to find the transaction", "read the records");
+    assert!(check(&snapshot).findings.iter().all(|it| it.kind.name != problem::NOT_FETCHING));
+    assert!(crate::poison::stalls(&snapshot).is_empty());
+    snapshot.observations.entry(1).or_default().now_ms = 50_000;
+    assert_advice(&snapshot, problem::NOT_FETCHING, "read the records", "transaction");
+}
+
+#[test]
+fn partitions_are_not_added_for_idle_members_while_another_has_several() {
+    let kind = problem::IDLE_MEMBERS;
+    let mut snapshot = with_group(kind, 1 << 30);
+    for (topics, part, absent) in [
+        (&["a"][..], "add partitions", "assignor"),
+        (&["a", "b"][..], "assignor", "add partitions"),
+    ] {
+        let member = MemberDescription {
+            id: "m".to_owned(),
+            instance_id: None,
+            client_id: "app".to_owned(),
+            host: "/h".to_owned(),
+            assignment: topics.iter().map(|topic| TopicPartition::new(*topic, 0)).collect(),
+        };
+        snapshot.members.insert("g".to_owned(), vec![member]);
+        assert_advice(&snapshot, kind, part, absent);
+    }
+}
+
+#[test]
+fn consumers_are_not_added_for_a_lag_in_one_partition() {
+    let kind = problem::LAG_GROWS;
+    let mut snapshot = with_group(kind, 1 << 30);
+    snapshot.metadata = crate::check::sample::metadata(&[1], vec![partition(0, 1, &[1], &[1]), partition(1, 1, &[1], &[1])]);
+    let [first, second] = [0, 1].map(|index| TopicPartition::new("t", index));
+    let position = snapshot.groups[0].positions[&first];
+    snapshot.groups[0].positions.insert(second.clone(), position);
+    snapshot.ends = [(first, 95), (second.clone(), 15)].into();
+    assert_advice(&snapshot, kind, "90% of the lag is in t-0", "or add consumers");
+    snapshot.ends.insert(second, 95);
+    assert_advice(&snapshot, kind, "or add consumers", "same key");
 }

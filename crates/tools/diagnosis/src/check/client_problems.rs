@@ -3,16 +3,17 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use dohle_protocol::client_observations::{ClientProblem, problem};
+use dohle_protocol::client_observations::{ClientProblem, NO_TIMESTAMP, problem};
 use dohle_protocol::observations::Observations;
 use dohle_text::duration::span_text;
 
 use super::settings::has_invalid_certificate;
 use crate::Subject;
 use crate::findings::Findings;
-use crate::findings::clients::{KINDS, for_error};
+use crate::findings::clients::{KINDS, TIMESTAMPS_AHEAD, for_error};
 use crate::findings::settings::REJECTS_CERTIFICATE;
 use crate::group_state::throttles_member;
+use crate::limits::TIMESTAMP_AHEAD_MS;
 use crate::snapshot::ClusterSnapshot;
 
 /// One problem of one client, summed over all brokers that have observed it.
@@ -66,7 +67,23 @@ pub(crate) fn merge(
     all
 }
 
+/// Only an explanation has the clients' traffic.
+fn check_timestamps(snapshot: &ClusterSnapshot, findings: &mut Findings) {
+    let traffic = snapshot.observations.values().flat_map(|observed| &observed.client_traffic);
+    let ahead = traffic.filter(|it| (NO_TIMESTAMP + 1..-TIMESTAMP_AHEAD_MS).contains(&it.timestamp_age_ms));
+    for it in BTreeMap::from_iter(ahead.map(|it| ((&it.client.client_id, &it.client.host, &it.topic), it))).into_values() {
+        let about = [Subject::Client(it.client.client_id.clone()), Subject::Topic(it.topic.clone())];
+        let reason = format!(
+            "wrote to topic {} with timestamps {} ahead",
+            it.topic,
+            span_text(-it.timestamp_age_ms)
+        );
+        findings.add_about(&TIMESTAMPS_AHEAD, &about, || (format!("client {}", it.client), reason));
+    }
+}
+
 pub(super) fn check(snapshot: &ClusterSnapshot, findings: &mut Findings) {
+    check_timestamps(snapshot, findings);
     let repeated = merged(snapshot, |_, it| it.kind == problem::WRITES_REJECTED);
     let is_outdated = |it: &ClientProblem| match it.kind.as_str() {
         problem::UNKNOWN_TOPIC => it.topic.as_deref().is_some_and(|name| snapshot.metadata.topics.contains_key(name)),
@@ -152,7 +169,7 @@ fn subjects(snapshot: &ClusterSnapshot, merged: &Merged<'_>, explained: Option<&
 
 #[cfg(test)]
 mod tests {
-    use dohle_protocol::client_observations::ObservedClient;
+    use dohle_protocol::client_observations::{ClientTraffic, ObservedClient};
 
     use super::*;
     use crate::check::sample::snapshot;
@@ -195,6 +212,21 @@ mod tests {
             let text = "client app-* at 10.0.0.7: failed (12 times in 40s, last 3s ago)";
             assert_eq!(findings.reported(), [(problem::WRITES_REJECTED, 1, text.to_owned())]);
         }
+    }
+
+    #[test]
+    fn only_timestamps_far_in_the_future_are_reported() {
+        let count = |timestamp_age_ms: i64| {
+            let mut snapshot = snapshot(&[1], vec![]);
+            snapshot.observations.entry(1).or_default().client_traffic.push(ClientTraffic {
+                timestamp_age_ms,
+                ..ClientTraffic::default()
+            });
+            let mut findings = Findings::default();
+            check(&snapshot, &mut findings);
+            findings.found.len()
+        };
+        assert_eq!([-3_000_000, -20_000, 3_000_000, NO_TIMESTAMP].map(count), [1, 0, 0, 0]);
     }
 
     #[test]

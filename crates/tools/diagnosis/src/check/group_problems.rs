@@ -3,22 +3,41 @@
 use std::collections::BTreeSet;
 
 use dohle_protocol::group_observations::GroupProblem;
+use dohle_protocol::group_observations::problem::IDLE_MEMBERS;
 
 use crate::Subject;
 use crate::findings::Findings;
-use crate::findings::groups::KINDS;
+use crate::findings::groups::{KINDS, OFFSETS_PENDING, UNEVENLY_ASSIGNED};
+use crate::poison::waits_for_offsets;
 use crate::snapshot::ClusterSnapshot;
 
 pub(super) fn check(snapshot: &ClusterSnapshot, findings: &mut Findings) {
     let problems = snapshot.observations.values().flat_map(|observed| &observed.group_problems);
+    let mut waiting = BTreeSet::new();
     for kind in &KINDS {
         // A group's former coordinator may report the same as its present one.
         let mut seen = BTreeSet::new();
         for problem in problems.clone().filter(|problem| problem.kind == kind.name) {
-            if seen.insert((&problem.group, &problem.topic, &problem.client_id, &problem.host)) {
+            if waits_for_offsets(snapshot, problem) {
+                if waiting.insert(&problem.group) {
+                    let describe = || (problem.group.clone(), pending_reason(snapshot, &problem.group));
+                    findings.add_about(&OFFSETS_PENDING, &subjects(problem), describe);
+                }
+            } else if seen.insert((&problem.group, &problem.topic, &problem.client_id, &problem.host)) {
+                let mut members = snapshot.members.get(&problem.group).into_iter().flatten();
+                let is_uneven = kind.name == IDLE_MEMBERS && members.any(|member| member.assignment.len() > 1);
+                let kind = if is_uneven { &UNEVENLY_ASSIGNED } else { kind };
                 findings.add_about(kind, &subjects(problem), || (problem.group.clone(), reason(snapshot, problem)));
             }
         }
+    }
+}
+
+fn pending_reason(snapshot: &ClusterSnapshot, group: &str) -> String {
+    let reason = "its consumers get UNSTABLE_OFFSET_COMMIT, and cannot start until the transaction that has committed its offsets ends";
+    match snapshot.transaction_with_offsets(group) {
+        Some((id, _)) => format!("{reason}, probably that with transactional.id {id}"),
+        None => reason.to_owned(),
     }
 }
 

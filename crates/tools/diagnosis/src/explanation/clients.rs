@@ -203,7 +203,7 @@ fn traffic(sums: &[ClientTraffic], rows_max: usize) -> Table {
     };
     Table {
         name: "clients",
-        title: title("Clients, the busiest first", rows_max, sums.len()),
+        title: title("Clients, the busiest first, with rates rounded up", rows_max, sums.len()),
         columns: &[
             ("client_id", "CLIENT"),
             ("host", "HOST"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dohle_protocol::group_observations::OffsetChange;
+use dohle_protocol::group_observations::{OffsetChange, problem};
 use dohle_protocol::observations::{Event, HISTORY_MS};
 use dohle_text::duration::span_text;
 use serde_json::{Value, json};
@@ -88,7 +88,9 @@ fn join_recurrences(entries: Vec<Entry>) -> Vec<Entry> {
             joined.push(Some(entry));
             continue;
         };
-        let key = (kind.name, event.group.clone(), event.topic.clone());
+        // A group's lag grows as a whole. That finding names whichever topic is furthest behind at the time.
+        let topic = event.topic.clone().filter(|_| kind.name != problem::LAG_GROWS);
+        let key = (kind.name, event.group.clone(), topic);
         let is_recent = |end: usize| {
             joined[end]
                 .as_ref()
@@ -162,6 +164,25 @@ mod tests {
         snapshot.observations.entry(1).or_default().events = (0..10).map(|index| index * 20).chain([2_000]).flat_map(spell).collect();
         let shown = Vec::from_iter(entries(&snapshot, None).iter().map(|it| (it.event.time_ms / 1000, it.event.count)));
         assert_eq!(shown, [(0, 10), (185, 1), (2_000, 1), (2_005, 1)]);
+    }
+
+    #[test]
+    fn a_growing_lag_does_not_end_when_another_topic_is_furthest_behind() {
+        let mut snapshot = snapshot(&[1], vec![]);
+        let event = |time_ms: i64, kind: &str, topic: &str| Event {
+            time_ms,
+            kind: kind.to_owned(),
+            group: Some("g".to_owned()),
+            topic: Some(topic.to_owned()),
+            ..Event::default()
+        };
+        snapshot.observations.entry(1).or_default().events = vec![
+            event(1, "group_lag_grows", "a"),
+            event(2, "group_lag_grows_ended", "a"),
+            event(2, "group_lag_grows", "b"),
+        ];
+        let kinds = Vec::from_iter(entries(&snapshot, None).into_iter().map(|it| it.event.kind));
+        assert_eq!(kinds, ["group_lag_grows"]);
     }
 
     #[test]

@@ -147,6 +147,14 @@ pub(crate) fn for_error(kind: &'static Kind, error_name: &str) -> &'static Kind 
     found.map_or(kind, |(_, variant)| variant)
 }
 
+pub(crate) static TIMESTAMPS_AHEAD: Kind = Kind::new(
+    Severity::Notice,
+    "client_timestamps_ahead",
+    "Clients whose timestamps are in the future",
+    "correct that client's clock or timestamps. Unless the topic uses LogAppendTime, retention.ms counts from them, and one such record \
+     holds back the deletion of its segment and of all later ones; {explain}",
+);
+
 pub(crate) static HOT_PARTITION: Kind = Kind::new(
     Severity::Notice,
     "hot_partition",

@@ -73,7 +73,7 @@ pub(crate) static KINDS: [Kind; 11] = [
     .with_remedies(&[Remedy::ShowRecord])
     .causing(FALLING_BEHIND),
     client(problem::LAG_GROWS, "Groups whose lag grows", "{explain}")
-        .with_remedies(&[Remedy::SpeedUpConsumers, Remedy::AddConsumers])
+        .with_remedies(&[Remedy::SpeedUpConsumers, Remedy::AddConsumers, Remedy::CheckKeys])
         .causing(FALLING_BEHIND),
     client(problem::NEAR_RETENTION, "Groups that retention is about to overtake", "{explain}")
         .with_remedies(&[Remedy::RaiseRetention, Remedy::DeleteGroup]),
@@ -89,7 +89,27 @@ pub(crate) static KINDS: [Kind; 11] = [
     Kind::new(
         Severity::Notice,
         problem::IDLE_MEMBERS,
-        "Groups with more members than partitions",
-        "add partitions if those members are meant to work; {explain}",
+        "Groups with members that have no partition",
+        "if no other member has several partitions, and those members are meant to work, add partitions; {explain}",
     ),
 ];
+
+/// The variant of `group_idle_members` in which the group has partitions to spare.
+pub(crate) static UNEVENLY_ASSIGNED: Kind = Kind::new(
+    Severity::Notice,
+    problem::IDLE_MEMBERS,
+    "Groups with idle members, although another member has several partitions",
+    "compare the members' subscriptions and assignors. The range assignor divides each topic separately, so small topics all go to the \
+     same members; roundrobin and cooperative-sticky spread them, unless the application joins those topics; {explain}",
+)
+.causing(&[problem::LAG_GROWS]);
+
+/// The variant of `group_blocked` in which the transaction has committed offsets of the group.
+pub(crate) static OFFSETS_PENDING: Kind = client(
+    problem::BLOCKED,
+    "Groups whose offsets are pending in an open transaction",
+    "check whether that producer still runs. A new instance of the application ends its earlier transaction only if it uses the same \
+     transactional.id; {explain}",
+)
+.with_remedies(&[Remedy::AbortTransaction])
+.causing(&["client_errors_persist", problem::NEAR_RETENTION, problem::MISSED_RECORDS]);
