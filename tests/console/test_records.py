@@ -261,6 +261,18 @@ def test_a_new_version_starts_from_the_latest_and_a_misleading_subject_is_refuse
     expect(console.main.get_by_role("button", name=re.compile("Produce|Delete"))).to_have_count(0)
 
 
+def test_an_old_tombstone_is_produced_again_only_after_a_warning(console: Console, node: RegistryNode, topic: str) -> None:
+    create(node.address, topic, config={"cleanup.policy": "compact"})
+    produce(node.address, topic, [{"key": "k", "value": None}, {"key": "k", "value": "new"}])
+    console.go("topic", name=topic, **{"from": "oldest"})
+    console.press("Open offset 0 of partition 0")
+    press_in_dialog(console, "Produce again")
+    console.submit()
+    expect(console.dialog.last).to_contain_text(re.compile("deletes the key's current value.*Nothing was changed", re.DOTALL))
+    console.submit()
+    expect(console.column("Messages", 5)).to_have_count(3)
+
+
 def test_messages_are_produced_again_and_deleted(console: Console, node: RegistryNode, topic: str) -> None:
     create(node.address, topic, partitions=2)
     node.produce(topic, b"a", b"b", b"c", partition=1)

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use dohle_client::admin::configs::Resource;
 use dohle_client::cluster_metadata::Topic;
 use dohle_client::{Admin, ConsumerRecord, ProducerRecord};
 use dohle_diagnosis::reset_plan::Offsets;
@@ -93,12 +94,34 @@ pub(super) async fn copy(caller: Caller, admin: Admin, wanted: CopyRecord) -> Re
             )));
         }
     }
+    let mut preview = Preview::default();
+    if record.key.is_some() && is_compacted(&admin, &wanted.target).await {
+        let effect = if record.value.is_some() {
+            "the copy replaces the key's current value"
+        } else {
+            "this tombstone deletes the key's current value"
+        };
+        preview.warn("compacted", format!("{} is compacted, so {effect}.", wanted.target));
+    }
     let copy = ProducerRecord {
         partition: (wanted.target == wanted.topic).then_some(wanted.partition),
         headers: record.headers,
         ..ProducerRecord::new(record.topic, record.key, record.value)
     };
-    Ok(Preview::default().then(send(caller, copy, "copy")))
+    Ok(preview.then(send(caller, copy, "copy")))
+}
+
+/// False if the user may not read the topic's settings.
+async fn is_compacted(admin: &Admin, topic: &str) -> bool {
+    let resources = [Resource::Topic(topic.to_owned())];
+    let entries = Box::pin(admin.describe_configs(&resources, false))
+        .await
+        .unwrap_or_default()
+        .concat();
+    let policy = entries.into_iter().find(|entry| entry.name == "cleanup.policy");
+    policy
+        .and_then(|entry| entry.value)
+        .is_some_and(|policy| policy.contains("compact"))
 }
 
 /// Without this check, a user who may write nowhere would be refused a producer id, with an error about the cluster.
