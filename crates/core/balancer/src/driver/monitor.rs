@@ -276,7 +276,12 @@ impl Monitor {
                 None => (*observed.offline.values().max()?, "has offline replicas. They"),
             };
             let is_pending = observed.has_replicas && now.image.brokers().marks(*id) == Marks::default() && !now.has_timed_out(since_ms);
-            is_pending.then(|| format!("Broker {id} {what} are replaced in {} s.", seconds_left(now, since_ms)))
+            is_pending.then(|| {
+                format!(
+                    "Broker {id} {what} are replaced in {} s, if another broker can take them.",
+                    seconds_left(now, since_ms)
+                )
+            })
         };
         let heals = now.wants(Reason::Lost) && self.outage.is_none();
         self.brokers.iter().filter(|_| heals).filter_map(countdown).collect()

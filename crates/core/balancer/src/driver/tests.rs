@@ -172,7 +172,10 @@ fn with_one_of_three_brokers_dead_two_replicas_heal_and_three_are_reported() {
     world.add(1, &[3, 1], 1);
     world.set_up(3, false);
     world.run(2);
-    assert_eq!(world.status().waiting, ["Broker 3 is down. Its replicas are replaced in 55 s."]);
+    assert_eq!(
+        world.status().waiting,
+        ["Broker 3 is down. Its replicas are replaced in 55 s, if another broker can take them."]
+    );
     world.run(TIMEOUT);
     assert_eq!(world.replicas(), [vec![1, 2, 3], vec![2, 1]]);
     let expected = "Cannot replace the lost replicas of t-0 on broker 3: too few brokers are in service for the replication factor.";
