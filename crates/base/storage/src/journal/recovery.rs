@@ -227,6 +227,7 @@ struct Replay<'a> {
 impl Replay<'_> {
     fn create(&mut self, path: &Path, segment: Offset, folder: Folder) -> io::Result<()> {
         let log = path.parent().expect("a segment lies in a folder");
+        self.length(path)?;
         if folder.may_be(self.disk, log) && with_space(self.disk, self.dir, || folder.restore(self.disk, log, segment))? {
             self.new_files.insert(path.to_owned());
         }
@@ -235,7 +236,7 @@ impl Replay<'_> {
 
     fn append(&mut self, path: &Path, position: u64, bytes: &[u8]) -> io::Result<()> {
         if !self.files.contains_key(path)
-            && let Some(length) = self.disk.len(path)?
+            && let Some(length) = self.length(path)?
         {
             self.files.insert(path.to_owned(), (self.disk.file(path.to_owned()), length));
         }
@@ -254,6 +255,14 @@ impl Replay<'_> {
         *length = (*length).max(position + bytes.len() as u64);
         // Write even if the bytes match: after a failed sync, the page cache may hold data that the disk lacks.
         with_space(self.disk, self.dir, || file.write_at(position, bytes))
+    }
+
+    /// The length of a segment, if it exists. A link or a device in its place counts as a removal.
+    fn length(&self, path: &Path) -> io::Result<Option<u64>> {
+        self.disk.len(path).map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidInput => io::Error::new(io::ErrorKind::NotFound, "it is not a regular file"),
+            _ => error,
+        })
     }
 
     /// A removed or truncated segment affects only its own partition, whose recovery reports the loss.

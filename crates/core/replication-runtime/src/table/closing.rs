@@ -46,6 +46,10 @@ impl ReplicaTable {
                     }
                 }
             }
+            if !directory.is_abandoned() {
+                // A background sync that is still waiting would keep the directory locked. It has nothing to do for a closed log.
+                directory.committer().drain();
+            }
             if !is_clean {
                 tracing::error!(dir = %directory.path().display(), "failed to close some logs; the next start runs log recovery");
                 // Still flush the journal into the segments. If that fails, the error is logged and the journal stays for recovery.
