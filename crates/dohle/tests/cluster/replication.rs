@@ -101,7 +101,7 @@ async fn a_leader_whose_disk_fails_hands_over_leadership() {
     let log = Log::create(&nodes, 1, "t", 3, &[("flush.policy", "commit"), ("min.insync.replicas", "2")]).await;
     let leader = log.led(&nodes, Some(&ALL)).await;
     log.write(&nodes, leader, "before").await;
-    disks[leader as usize - 1].fail(Operation::Sync, "t-0", ErrorKind::Other, 1);
+    disks[leader as usize - 1].fail(Operation::Sync, "dohle.journal", ErrorKind::Other, 1);
     let refused = log.produce(&nodes, leader, -1, "in doubt").await;
     assert_ne!(refused.error_code, NONE);
     let others = rest(leader);

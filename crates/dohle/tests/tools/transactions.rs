@@ -105,9 +105,9 @@ fn a_commit_whose_marker_is_missing_is_not_aborted() {
     let writing = ["console-producer", "--topic", "t", "--transactional-id", "x"];
     // The leader finds it by itself, or when the next producer of the id writes.
     for (level, interval_ms) in [(2, 200), (2, 3_600_000), (1, 200), (1, 3_600_000)] {
-        let mut node = Node::start(&[&format!(
-            "transaction.abort.timed.out.transaction.cleanup.interval.ms={interval_ms}"
-        )]);
+        let interval = format!("transaction.abort.timed.out.transaction.cleanup.interval.ms={interval_ms}");
+        // The journal would restore the marker.
+        let mut node = Node::start(&[&interval, "log.journal.enable=false"]);
         if level == 1 {
             at(&node, &["features", "downgrade", "--feature", "transaction.version=1"]).good();
         }

@@ -101,7 +101,7 @@ async fn after_a_failed_sync_writes_fail_and_earlier_records_stay_readable() {
     let broker = start(&disk).await;
     let mut client = broker.connect().await;
     assert_eq!(client.produce("t", 0, batch_of(&["kept"])).await.error_code, 0);
-    disk.fail(Operation::Sync, "t-0", ErrorKind::Other, 1);
+    disk.fail(Operation::Sync, "dohle.journal", ErrorKind::Other, 1);
     assert_eq!(
         error_of(client.produce("t", 0, batch_of(&["lost"])).await.error_code),
         ErrorCode::KafkaStorageError

@@ -32,8 +32,6 @@ struct Change<'a> {
     value: Option<&'a str>,
 }
 
-/// Leaders and the controller must agree on this setting, because it determines the eligible leader replicas.
-
 type ResourceName<'a> = (i8, &'a str);
 
 type Outcome<'a> = (i16, Option<String>, ResourceName<'a>);

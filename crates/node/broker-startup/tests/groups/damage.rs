@@ -119,7 +119,7 @@ async fn after_a_failed_sync_no_offset_is_served() {
     let broker = start(&disk).await;
     let mut member = Member::alone(&broker, "g").await;
     assert_eq!(member.commit(0, 1).await, ErrorCode::None);
-    disk.fail(Operation::Sync, "__consumer_offsets", ErrorKind::Other, u64::MAX);
+    disk.fail(Operation::Sync, "dohle.journal", ErrorKind::Other, u64::MAX);
     assert_eq!(member.commit(0, 2).await, ErrorCode::NotCoordinator);
     // The coordinator serves neither the offset that may be lost nor the stale one before it.
     assert_eq!(committed(&mut member.client, "g").await, Err(ErrorCode::NotCoordinator));

@@ -60,8 +60,10 @@ impl TestBroker {
     pub(crate) async fn open(disk: Arc<dyn Disk>, settings: &[(&str, &str)]) -> TestBroker {
         record_log();
         let settings: Vec<_> = settings.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
+        // A simulated disk holds the whole journal in memory.
+        let small_journal = ("log.journal.bytes".to_owned(), "1048576".to_owned());
         let overrides = Overrides {
-            set: settings.clone(),
+            set: [&[small_journal], &settings[..]].concat(),
             data_dir: None,
             listen: Some("localhost:0".to_string()),
             ..Overrides::default()

@@ -61,6 +61,7 @@ fn the_preferred_leader_leads_again_when_it_is_in_sync() {
 fn an_unclean_election_needs_a_leaderless_partition_and_is_reported() {
     let mut cluster = Cluster::of(3);
     cluster.on_replicas(&[1, 2, 3]);
+    cluster.set_topic_config("t", "min.insync.replicas", "1");
     assert_eq!(elect_one(&mut cluster, UNCLEAN), ErrorCode::ElectionNotNeeded);
     propose(&mut cluster, &[1]).unwrap();
     for id in [2, 3, 1] {
@@ -83,6 +84,7 @@ fn an_unclean_election_needs_a_leaderless_partition_and_is_reported() {
 fn each_further_loss_is_reported_before_the_partition_has_recovered() {
     let mut cluster = Cluster::of(3);
     cluster.on_replicas(&[1, 2, 3]);
+    cluster.set_topic_config("t", "min.insync.replicas", "1");
     propose(&mut cluster, &[1]).unwrap();
     let mut is_reported = |change: &dyn Fn(&mut Cluster)| {
         let before = cluster.image.clone();

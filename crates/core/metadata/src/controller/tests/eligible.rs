@@ -45,6 +45,7 @@ fn after_all_are_fenced_the_first_eligible_replica_to_return_leads() {
 fn nobody_else_is_eligible_once_a_lone_leader_has_released_the_elr() {
     let mut cluster = Cluster::of(3);
     cluster.on_replicas(&[1, 2, 3]);
+    cluster.set_topic_config("t", "min.insync.replicas", "1");
     for id in [3, 2, 1] {
         cluster.fence(id);
     }

@@ -253,6 +253,7 @@ pub(super) fn confirm_sync_for(cluster: &mut Cluster, id: i32, fenced: i32) {
 fn if_a_lone_leader_lost_its_log_only_an_operator_elects_the_longest_other_one() {
     let mut cluster = Cluster::of(3);
     cluster.on_replicas(&[1, 2, 3]);
+    cluster.set_topic_config("t", "min.insync.replicas", "1");
     let epochs = [3, 2, 1].map(|id| stop(&mut cluster, id));
     assert_eq!((cluster.led("t").0, cluster.holders("t")), (1, [vec![1], vec![], vec![]]));
     for (id, epoch) in [3, 2, 1].into_iter().zip(epochs) {
@@ -273,6 +274,7 @@ fn if_a_lone_leader_lost_its_log_only_an_operator_elects_the_longest_other_one()
 fn a_forced_election_prefers_an_intact_log() {
     let mut cluster = Cluster::of(3);
     cluster.on_replicas(&[1, 2, 3]);
+    cluster.set_topic_config("t", "min.insync.replicas", "1");
     let epochs = [3, 2, 1].map(|id| stop(&mut cluster, id));
     cluster.register_again(1, 901, epochs[2]).unwrap();
     show(&mut cluster, 1, CUT_SHORT, (4, 12));

@@ -7,6 +7,7 @@ use dohle_storage::AppendContext;
 
 use super::*;
 use crate::limits::PRODUCER_ENTRY_BYTES;
+use crate::maintenance::schedule::Task;
 use crate::produce::producer_budget::ClientKey;
 
 /// Writes a producer's first batch directly to the log, as a follower or recovery would.
