@@ -21,6 +21,12 @@ fn with_brokers(count: usize) -> Cluster {
     builder.set("min.insync.replicas", "1").start()
 }
 
+/// One broker, node 2, that syncs a log's own files. A journal would restore what a script takes from them.
+fn without_journal() -> Cluster {
+    let builder = Cluster::builder(2).controllers(1).brokers(1);
+    builder.set("min.insync.replicas", "1").set("log.journal.enable", "false").start()
+}
+
 /// The leader stops last, loses these of its three segments, and returns first.
 fn leader_loses(lost: &'static [usize]) {
     simulate(move || {
@@ -111,7 +117,7 @@ fn a_corrupt_last_batch_keeps_its_offsets_after_a_crash_and_a_torn_one_does_not(
         .flat_map(|case| ["none", "gzip", "lz4", "zstd"].map(|codec| (case, codec)))
     {
         simulate(move || {
-            let cluster = with_brokers(1);
+            let cluster = without_journal();
             let partition = cluster.topic("t").on(&[2]).create();
             let producer = cluster.producer(&[("linger.ms", "100"), ("compression.type", codec)]);
             [0..5, 5..10]
@@ -508,7 +514,7 @@ fn a_sole_replica_without_records_moves_after_a_power_cut() {
 #[test]
 fn a_sole_replica_keeps_its_log_without_both_copies_of_its_topic_id() {
     simulate(|| {
-        let cluster = with_brokers(1);
+        let cluster = without_journal();
         let partition = cluster.topic("t").on(&[2]).create();
         partition.write(0..10);
         cluster.crash(2);

@@ -74,9 +74,10 @@ impl Stage {
 
     /// Writes for some periods of eight seconds, each of which begins with a stall of these brokers' disks. Returns the longest latency.
     fn write_through_stalls(&self, periods: usize, on: &[MachineId]) -> Duration {
+        // The simulator also delays the step before a sync, which no broker times. So a stall has to outlast that step.
         let latencies = (0..periods).flat_map(|_| {
             on.iter()
-                .for_each(|id| self.cluster.inject(*id, NodeFault::SlowDisk(2_000), secs(1)));
+                .for_each(|id| self.cluster.inject(*id, NodeFault::SlowDisk(1_500), secs(3)));
             self.write_without_fault(8)
         });
         latencies.max().unwrap()
