@@ -137,6 +137,8 @@ impl<T> Search<T> {
         }
         let limits = self.step.iter().filter_map(|(index, step)| match unread.contains_key(index) {
             true => Some(i64::MAX),
+            // A full page of newer matches has displaced one of this partition, so its older records cannot come before that page.
+            false if self.dropped.contains_key(index) => None,
             false => (step.start > self.all[index].start).then(|| reached_ms(index).unwrap_or(i64::MAX)),
         });
         limits.max()
