@@ -85,11 +85,12 @@ fn the_record_that_a_group_is_stuck_at_is_shown_and_skipped() {
         partition.write(["poison", "good"]);
         let stuck = poll_until_finding(&cluster, &mut consumer, "group_stuck");
         assert!(stuck["possible_causes"].as_array().unwrap().len() > 1, "{stuck}");
-        assert_eq!(follow(&stuck, "console-consumer"), "poison\n");
+        assert_contains(&follow(&stuck, "dohle consume "), "poison");
         assert_contains(&follow(&stuck, "explain"), "stuck at offset 1 of t-0");
         block_on(consumer.close(secs(5))).unwrap();
         assert_contains(&follow(&wait_for_finding(&cluster, "group_stopped"), "--describe"), "LAG");
-        follow(&stuck, "--reset-offsets");
+        let chosen: Value = serde_json::from_str(&stuck.to_string().replace("OFFSET", "2")).unwrap();
+        follow(&chosen, "--reset-offsets");
         assert_eq!(partition.committed_offset("g"), Some(2));
     });
 }

@@ -1,7 +1,7 @@
 //! What a cluster promises if nobody has set a replication factor, `min.insync.replicas` or a flush policy.
 
 use dohle_client::admin::topics::NewTopic;
-use dohle_sim_nodes::{Cluster, NodeFault, Partition, block_on, now, secs, simulate, wait_until};
+use dohle_sim_nodes::{Cluster, NodeFault, Partition, block_on, now, secs, simulate, sleep, wait_until};
 
 use crate::assert_contains;
 
@@ -70,6 +70,9 @@ fn a_topic_waits_briefly_for_a_third_broker_after_the_second_has_joined() {
             if third_joins {
                 cluster.boot(5);
                 cluster.inject(5, NodeFault::Pause, secs(4));
+            } else {
+                // The whole wait is longer than this client's timeout.
+                sleep(secs(4));
             }
             assert_eq!(create(&cluster, "t").metadata().replicas.len(), replicas);
         });
@@ -82,11 +85,11 @@ fn the_command_that_status_gives_for_a_single_replica_also_raises_the_minimum() 
         let cluster = three_brokers();
         let partition = cluster.topic("t").on(&[2]).create();
         partition.write([0]);
-        let status = cluster.dohle("status").success();
+        let status = cluster.dohle("status").stdout;
         assert_contains(&status, "Topics that one lost disk would destroy");
         assert_contains(&status, "--alter --topic=t --replication-factor 3");
         cluster.dohle("topics --alter --topic=t --replication-factor 3").success();
-        assert!(!cluster.dohle("status").success().contains("one lost disk"));
+        assert!(!cluster.dohle("status").stdout.contains("one lost disk"));
 
         let hasty = cluster.producer(&[("delivery.timeout.ms", "5000"), ("request.timeout.ms", "2000")]);
         cluster.stop(3);

@@ -80,17 +80,23 @@ fn change_leader(cluster: &Cluster, partition: &Partition, change: Change) {
 #[test]
 fn each_kind_of_change_loses_records_behind_a_slow_link_unless_the_leader_hands_over() {
     for change in CHANGES {
-        let script = move || {
+        let script = move |policy: Option<&str>| {
             let cluster = three_brokers().start();
-            let partition = cluster.topic("t").on(&BROKERS).create();
+            let topic = cluster.topic("t").on(&BROKERS);
+            let partition = match policy {
+                Some(policy) => topic.set("flush.policy", policy).create(),
+                None => topic.create(),
+            };
             let writer = Writer::start(&cluster, &partition, "1");
             [3, 4].into_iter().for_each(|id| network::slow_down_for(id, millis(300), secs(60)));
             sleep(secs(1));
             change_leader(&cluster, &partition, change);
             writer.check(PAUSE_MAX);
         };
-        simulate(script);
-        let failure = Simulation::new().mutant("NoHandover").try_run(script).failure;
+        simulate(move || script(None));
+        let unsynced = move || script(Some("os"));
+        simulate(unsynced);
+        let failure = Simulation::new().mutant("NoHandover").try_run(unsynced).failure;
         assert_contains(&failure.unwrap_or_else(|| panic!("{change:?} lost nothing")), "lost records");
     }
 }

@@ -29,7 +29,7 @@ fn assert_continues_at(cluster: &Cluster, log: &Partition, start: i64) {
 fn a_deletion_outlasts_a_power_cut_that_takes_the_end_of_all_logs() {
     simulate(|| {
         let cluster = two_brokers();
-        let log = cluster.topic("t").on(&[2, 3]).create();
+        let log = cluster.topic("t").on(&[2, 3]).set("flush.policy", "os").create();
         log.write(0..100);
         log.delete_records(90);
         let disks = Vec::from_iter(cluster.nodes().map(|id| cluster.disk(id).crash_keeping(|_| false)));

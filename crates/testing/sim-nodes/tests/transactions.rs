@@ -74,6 +74,9 @@ fn a_partition_that_cannot_commit_its_marker_does_not_hold_up_other_transactions
         let blocked = cluster.topic("blocked").on(&[3, 4]).create();
         let [other, writer] = ["other", "writer"].map(|id| cluster.producer(&[("transactional.id", id)]));
         cluster.partition("__transaction_state", 0).move_to(&[2]);
+        // Otherwise the writer may ask the paused node for its first metadata.
+        begin(&writer, &healthy, "first");
+        block_on(writer.commit_transaction()).unwrap();
         begin(&other, &blocked, "blocked");
         cluster.pause(4);
         block_on(other.commit_transaction()).unwrap();
@@ -95,7 +98,7 @@ fn a_partition_that_cannot_commit_its_marker_does_not_hold_up_other_transactions
         block_on(other.commit_transaction()).unwrap();
         sleep(secs(1));
         assert_eq!(blocked.read(), ["blocked", "next"]);
-        assert_eq!(healthy.read().len(), count);
+        assert_eq!(healthy.read().len(), 1 + count);
     });
 }
 
