@@ -12,7 +12,7 @@ use crate::os::now;
 use crate::plan::Client;
 use crate::time::{TIMEOUT, retry, retry_within, sleep};
 use crate::topics::{ARCHIVE, EVENTS, JOBS, METRICS};
-use crate::{audit, balancing, operator, trace};
+use crate::{advice, audit, balancing, operator, trace};
 
 pub(crate) fn run(shared: &Shared) {
     let cluster = &shared.cluster;
@@ -20,6 +20,7 @@ pub(crate) fn run(shared: &Shared) {
     let admin = cluster.admin();
     balancing::settle(&admin, cluster);
     wait_for_health(shared, &admin);
+    reveal_cached_corruption(shared, &admin);
     wait_for_progress(shared);
     shared.kill_clients(|client| {
         matches!(
@@ -55,6 +56,17 @@ pub(crate) fn run(shared: &Shared) {
         retry("a flush", async || audit::flush(&admin, cluster, flush_step::POLL).await);
     }
     wait_for_health(shared, &admin);
+}
+
+/// A leader serves a corrupted batch intact while it is in its tail cache. New leaders read the disk, and the operator follows the advice.
+fn reveal_cached_corruption(shared: &Shared, admin: &Admin) {
+    if shared.drawn_topics.is_empty() || shared.corrupted.borrow().is_empty() {
+        return;
+    }
+    retry("a reassignment", async || operator::prefer_followers(admin).await);
+    retry("new leaders", async || operator::elect_preferred(admin).await);
+    advice::recover(shared);
+    wait_for_health(shared, admin);
 }
 
 /// The leader's time indexes agree with its records.
