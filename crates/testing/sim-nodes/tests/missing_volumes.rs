@@ -384,7 +384,9 @@ fn a_sole_replica_waits_for_the_directory_in_which_it_last_led() {
 #[test]
 fn accept_loss_skips_a_partition_while_a_broker_cannot_open_its_log() {
     simulate(|| {
-        let cluster = with_brokers(2);
+        // A node whose journal has records of that log would refuse to start.
+        let builder = Cluster::builder(3).controllers(1).brokers(2);
+        let cluster = builder.set("log.journal.enable", "false").start();
         let partition = cluster.topic("t").on(&[2, 3]).create();
         partition.write(0..100);
         cluster.brokers().for_each(|id| cluster.crash(id));
