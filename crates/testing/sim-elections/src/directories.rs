@@ -95,7 +95,7 @@ impl Broker {
             let me = metadata.image.broker(self.id).expect("the broker is registered");
             let rank = |it: &Volume, other: &Volume| {
                 let is_trusted = partition.trusts_log_in(me, it.id(), it.broker_epoch);
-                let supersedes = is_trusted && partition.has_superseded_log_in(me.id, other.id());
+                let supersedes = is_trusted && partition.is_outdated_in(me, other.id(), other.broker_epoch);
                 (
                     it.has_log,
                     supersedes,

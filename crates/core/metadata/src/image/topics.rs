@@ -394,12 +394,6 @@ impl PartitionImage {
         })
     }
 
-    /// Whether the broker had given up its log in this directory when it was last in sync.
-    pub fn has_superseded_log_in(&self, broker: BrokerId, directory: Uuid) -> bool {
-        self.last_in_sync_or_hidden(broker)
-            .is_some_and(|known| known.has_superseded(&self.superseded_logs, directory))
-    }
-
     /// Whether an election would take a log in this directory for the one with which the broker was last in sync.
     pub fn trusts_log_in(&self, broker: &BrokerImage, directory: Uuid, stored_epoch: i64) -> bool {
         let known = self.last_in_sync_or_hidden(broker.id);

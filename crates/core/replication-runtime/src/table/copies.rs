@@ -30,7 +30,7 @@ impl ReplicaTable {
         }
     }
 
-    /// Of two equal logs, the one in `found` stays. That must be the one in the directory that an election trusts. A superseded log is
+    /// Of two equal logs, the one in `found` stays. That must be the one in the directory that an election trusts. An outdated log is
     /// set aside for it, even if uncommitted records make it the longer one.
     pub(super) fn prefer_trusted_copies(&self, image: &ClusterImage) {
         let Some(me) = image.broker(self.services.me) else { return };
@@ -39,10 +39,10 @@ impl ReplicaTable {
             let partition = topic.and_then(|topic| topic.partitions.get(&log.identity.partition));
             partition.is_some_and(|it| it.trusts_log_in(me, directory.id(), directory.broker_epoch()))
         };
-        let is_superseded = |(log, directory): &LogOnDisk| {
+        let is_outdated = |(log, directory): &LogOnDisk| {
             let topic = image.topic(&log.identity.topic);
             let partition = topic.and_then(|topic| topic.partitions.get(&log.identity.partition));
-            partition.is_some_and(|it| it.has_superseded_log_in(me.id, directory.id()))
+            partition.is_some_and(|it| it.is_outdated_in(me, directory.id(), directory.broker_epoch()))
         };
         let key = |(log, _): &LogOnDisk| (Arc::clone(&log.identity.topic), log.identity.partition);
         let (mut found, mut copies) = (self.found.lock(), self.copies.lock());
@@ -52,7 +52,7 @@ impl ReplicaTable {
             }
         }
         copies.retain(|copy| {
-            let trusted = found.get(&key(copy)).filter(|first| is_trusted(first) && is_superseded(copy));
+            let trusted = found.get(&key(copy)).filter(|first| is_trusted(first) && is_outdated(copy));
             trusted.inspect(|first| self.set_duplicate_aside(first, copy)).is_none()
         });
     }
