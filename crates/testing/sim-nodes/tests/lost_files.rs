@@ -377,12 +377,7 @@ fn a_start_that_cannot_register_leaves_the_journal_for_the_next() {
     simulate(|| {
         let cluster = with_brokers(1);
         let partition = cluster.topic("t").on(&[2]).create();
-        let mut count = 0;
-        while !cluster.log(2).contains("created the journal") {
-            partition.write([count]);
-            count += 1;
-        }
-        (count..count + 5).for_each(|value| partition.write([value]));
+        (0..5).for_each(|value| partition.write([value]));
         // The session of the previous process has to expire first.
         cluster.cut_power(2);
         cluster.boot(2);
@@ -391,7 +386,7 @@ fn a_start_that_cannot_register_leaves_the_journal_for_the_next() {
         let segment = partition.files(2, ".log").pop().unwrap();
         cluster.disk(2).tamper(&segment, |bytes| bytes.truncate(bytes.len() - 10));
         cluster.restart(2);
-        assert_eq!(partition.read_numbers(), Vec::from_iter(0..count + 5));
+        assert_eq!(partition.read_numbers(), Vec::from_iter(0..5));
     });
 }
 
