@@ -110,6 +110,7 @@ pub(crate) fn produce(request: ProduceRequest, log: &Log) -> Result<ProduceRespo
         for partition in topic.partition_data {
             let records = partition.records.context("no records")?;
             partition_responses.push(PartitionProduceResponse {
+                index: partition.index,
                 base_offset: log.append(&records)?,
                 log_append_time_ms: -1,
                 log_start_offset: 0,
