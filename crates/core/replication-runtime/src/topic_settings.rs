@@ -57,7 +57,6 @@ impl ReplicationSettings {
     pub(crate) fn rules(&self) -> PartitionConfig {
         PartitionConfig {
             durability: self.flush.durability(),
-            durability_alone: self.flush.durability(),
             acks_one_skips_sync: self.acks_one_skips_sync,
             min_insync_replicas: self.min_insync_replicas,
             replica_lag_time_ms_max: self.replica_lag_time_ms_max,

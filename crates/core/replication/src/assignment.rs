@@ -26,7 +26,7 @@ pub struct Assignment {
     pub stopping: Vec<BrokerId>,
     /// The balancer is moving a partition with one replica. The new replica does not count toward the minimum ISR, or writes would block.
     pub is_moving_sole_replica: bool,
-    /// A reassignment may remove all other in-sync replicas at any moment, so this replica already syncs as if it were the only one.
+    /// A reassignment may remove all other in-sync replicas at any moment, so `acks=1` already waits as if this replica were the only one.
     pub may_be_left_alone: bool,
     /// A reassignment is waiting for this replica to sync its current log to disk before it removes the old replicas.
     pub awaits_sync: bool,
@@ -75,8 +75,6 @@ pub enum Durability {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionConfig {
     pub durability: Durability,
-    /// Whether a leader that is the only in-sync replica, and so has no second copy, must sync records before it acknowledges them.
-    pub durability_alone: Durability,
     /// Whether `acks=1` is acknowledged without waiting for the leader's sync, while other replicas are in sync.
     pub acks_one_skips_sync: bool,
     /// `min.insync.replicas`, which is capped at the number of replicas when applied.
@@ -86,7 +84,7 @@ pub struct PartitionConfig {
 
 impl PartitionConfig {
     pub(crate) fn always_syncs(&self) -> bool {
-        self.durability == Durability::Synced && self.durability_alone == Durability::Synced
+        self.durability == Durability::Synced
     }
 }
 
@@ -94,7 +92,6 @@ impl Default for PartitionConfig {
     fn default() -> PartitionConfig {
         PartitionConfig {
             durability: Durability::Written,
-            durability_alone: Durability::Written,
             acks_one_skips_sync: false,
             min_insync_replicas: 1,
             replica_lag_time_ms_max: REPLICA_LAG_TIME_MS_MAX,

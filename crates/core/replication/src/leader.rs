@@ -12,7 +12,7 @@ use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 
 use crate::ack_timer::AckTimer;
 use crate::acks::Acks;
-use crate::assignment::{Assignment, Durability, EpochEnd, LogEnd, PartitionConfig};
+use crate::assignment::{Assignment, EpochEnd, LogEnd, PartitionConfig};
 use crate::backlog::Backlog;
 use crate::follower_fetch::{FollowerFetch, FollowerFetchResult};
 use crate::follower_state::FollowerState;
@@ -119,15 +119,6 @@ impl Leader {
         first_unstable.map_or(self.high_watermark, |offset| offset.min(self.high_watermark))
     }
 
-    /// Whether the leader must sync records before it acknowledges them, which depends on the size of the ISR.
-    pub fn durability(&self) -> Durability {
-        if self.isr.committed().len() > 1 {
-            self.rules.durability
-        } else {
-            self.rules.durability_alone
-        }
-    }
-
     pub fn in_sync_replicas(&self) -> &[BrokerId] {
         self.isr.committed()
     }
@@ -190,12 +181,12 @@ impl Leader {
     }
 
     pub(crate) fn needs_sync(&self) -> bool {
-        self.log.needs_sync(self.durability()) || self.needs_sync_for_release()
+        self.log.needs_sync(self.rules.durability) || self.needs_sync_for_release()
     }
 
     /// The leader's log end offset, or its synced offset if the flush policy requires a sync.
     fn ackable_end(&self) -> Offset {
-        self.log.ackable_end(self.durability())
+        self.log.ackable_end(self.rules.durability)
     }
 
     /// The end of the records that this leader has stored well enough for `acks=1`.

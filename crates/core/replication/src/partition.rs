@@ -552,7 +552,7 @@ impl<P, F: ParkedFetch> Partition<P, F> {
         effects.extend(consumers.map(|parked| Effect::WakeFetch { parked }));
     }
 
-    /// Handles a possible ISR change. The leader's durability depends on the ISR size, so this may acknowledge records or require a sync.
+    /// Handles a possible ISR change. What `acks=1` waits for depends on the ISR size, and a release of the ELR requires a sync.
     fn on_in_sync(&mut self, readable: Option<u64>, effects: &mut Vec<Effect<P, F>>) {
         self.on_readable(readable, effects);
         self.acknowledge(effects);

@@ -39,7 +39,7 @@ pub struct Replica<P, F> {
     /// The numbers of replicas and in-sync replicas in the metadata.
     replica_count: usize,
     isr_size: usize,
-    /// The configured settings. While `may_be_left_alone` is set, the replica instead syncs as if it were the only in-sync replica.
+    /// The configured settings. While `may_be_left_alone` is set, `acks=1` does not skip the sync.
     rules: PartitionConfig,
     may_be_left_alone: bool,
     mark: MarkState,
@@ -137,15 +137,11 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         if std::mem::take(&mut self.has_stale_checkpoints) {
             return None;
         }
-        let mut effects = Vec::new();
         let has_fewer_replicas = std::mem::replace(&mut self.replica_count, assignment.replicas.len()) > assignment.replicas.len();
-        if self.isr_size != assignment.isr.len() {
-            self.isr_size = assignment.isr.len();
-            effects = self.apply_rules(log);
-        }
+        self.isr_size = assignment.isr.len();
         let log_end = log.log_end();
         let before = self.role.leader_epoch();
-        effects.extend(self.transition(log, |role| role.on_assignment(assignment, log_end, now_ms)));
+        let mut effects = self.transition(log, |role| role.on_assignment(assignment, log_end, now_ms));
         // Do this after the new ISR is applied, so that relaxing the sync requirement cannot rely on a replica that was just removed.
         if self.may_be_left_alone != assignment.may_be_left_alone {
             self.may_be_left_alone = assignment.may_be_left_alone;
@@ -185,20 +181,17 @@ impl<P, F: ParkedFetch> Replica<P, F> {
 
     /// The configured settings, as they apply to the present assignment.
     fn assigned_rules(&self) -> PartitionConfig {
-        let mut rules = self.rules;
-        if self.may_be_left_alone {
-            rules.durability = rules.durability_alone;
-            rules.acks_one_skips_sync = false;
+        PartitionConfig {
+            acks_one_skips_sync: self.rules.acks_one_skips_sync && !self.may_be_left_alone,
+            ..self.rules
         }
-        rules
     }
 
     fn apply_rules(&mut self, log: &mut impl ReplicaLog) -> Vec<Effect<P, F>> {
         let rules = self.assigned_rules();
         let rules = self.mark.enforce(log, rules);
-        let isr_size = if self.may_be_left_alone { 1 } else { self.isr_size };
         let mut effects = self.transition(log, |role| role.set_rules(rules));
-        if log.update_flush_policy(isr_size) {
+        if log.update_flush_policy() {
             // Records written under the old flush policy must not stay unsynced longer than the new one allows.
             effects.push(Effect::Sync);
         }

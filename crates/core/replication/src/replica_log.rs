@@ -92,8 +92,8 @@ pub trait ReplicaLog {
     /// Raises the log start offset to `offset`, which is at most the log end offset. Returns the log start offset.
     fn delete_records_before(&mut self, offset: Offset) -> Offset;
 
-    /// Selects the flush policy for an ISR of this size. Returns whether the policy has changed.
-    fn update_flush_policy(&mut self, isr_size: usize) -> bool;
+    /// Applies the configured flush policy. Returns whether it has changed.
+    fn update_flush_policy(&mut self) -> bool;
 
     fn schedule_checkpoint(&self, reason: CheckpointReason);
 }

@@ -153,10 +153,8 @@ impl Broker {
         let file = file(self.minimum);
         let of_topic = metadata.image.topic_config(TOPIC).get(MIN_INSYNC_REPLICAS).map(String::as_str);
         let minimum = of_topic.or(BrokerView::of(&metadata.image, self.id, &file).get(MIN_INSYNC_REPLICAS));
-        let (durability, durability_alone) = self.policy.durabilities();
         PartitionConfig {
-            durability,
-            durability_alone,
+            durability: self.policy.durability(),
             acks_one_skips_sync: false,
             min_insync_replicas: minimum.and_then(|text| text.parse().ok()).expect("the file has a number"),
             ..PartitionConfig::default()

@@ -193,7 +193,7 @@ impl ReplicaLog for Log {
         Offset::ZERO
     }
 
-    fn update_flush_policy(&mut self, _: usize) -> bool {
+    fn update_flush_policy(&mut self) -> bool {
         false
     }
 

@@ -8,18 +8,14 @@ use crate::step::Step;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Policy {
     Commit,
-    /// No `flush.policy` is set: only a lone leader syncs.
-    Unset,
     Os,
 }
 
 impl Policy {
-    /// The durability with several replicas in sync, and with one.
-    pub(crate) fn durabilities(self) -> (Durability, Durability) {
+    pub(crate) fn durability(self) -> Durability {
         match self {
-            Policy::Commit => (Durability::Synced, Durability::Synced),
-            Policy::Unset => (Durability::Written, Durability::Synced),
-            Policy::Os => (Durability::Written, Durability::Written),
+            Policy::Commit => Durability::Synced,
+            Policy::Os => Durability::Written,
         }
     }
 }

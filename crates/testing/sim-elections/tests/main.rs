@@ -4,7 +4,7 @@ use dohle_metadata::controller::METADATA_LEVEL_MIN;
 use dohle_metadata::mutant::{self as controller, Mutant as Controller};
 use dohle_replication::mutant::{self as replica, Mutant as Replica};
 use dohle_sim_elections::Fault::*;
-use dohle_sim_elections::Policy::{Commit, Os, Unset};
+use dohle_sim_elections::Policy::{Commit, Os};
 use dohle_sim_elections::{Fault, Finding, Policy, Scenario, Step, replay, sample, search};
 
 const STATES: usize = 8_000;
@@ -49,6 +49,7 @@ fn assert_loses(scenario: &Scenario) {
 fn commit_survives_any_power_failures_and_late_messages() {
     assert_recovers(&three(Commit, 2, &POWER_FAILURES));
     assert_recovers(&three(Commit, 1, &POWER_FAILURES));
+    assert_recovers(&three(Commit, 1, &[PowerFailure, CutOff, Lag]));
     assert_recovers(&three(Commit, 2, &POWER_FAILURES).with(&[CutOff, CutOff, Lag, LateFetch, ControllerFailover]));
 }
 
@@ -61,8 +62,8 @@ fn commit_survives_one_lost_or_outdated_log_too() {
 
 #[test]
 fn unsynced_replicas_survive_one_power_failure() {
-    assert_recovers(&three(Unset, 2, &[]).after(&[Step::Crash(2)]));
-    assert_recovers(&three(Unset, 1, &[PowerFailure, CutOff, Lag]));
+    assert_recovers(&three(Os, 2, &[]).after(&[Step::Crash(2)]));
+    assert_recovers(&three(Os, 1, &[CutOff, Lag]));
     assert_recovers(&three(Os, 2, &[PowerFailure, CutOff, Lag]));
     assert_recovers(&two(Os, 1, &[PowerFailure]).writes(0));
 }
@@ -70,7 +71,7 @@ fn unsynced_replicas_survive_one_power_failure() {
 #[test]
 fn unsynced_replicas_survive_one_lost_or_outdated_log() {
     for fault in [NewDisk, Unmount, OlderCopy, Truncation] {
-        assert_recovers(&three(Unset, 2, &[fault, FailedStart]));
+        assert_recovers(&three(Os, 2, &[fault, FailedStart]));
     }
 }
 
@@ -78,14 +79,17 @@ fn unsynced_replicas_survive_one_lost_or_outdated_log() {
 fn changes_of_the_policy_or_the_minimum_lose_nothing() {
     assert_recovers(&three(Os, 2, &[PowerFailure, PolicyChange, PolicyChange, FailedStart]));
     assert_recovers(&two(Commit, 2, &[PowerFailure, PolicyChange]).writes(2));
-    assert_recovers(&three(Unset, 2, &[FileChange, FileChange, FileChange, CutOff]));
-    assert_recovers(&three(Unset, 1, &[MinimumChange, CutOff, Lag]));
+    for policy in [Commit, Os] {
+        assert_recovers(&three(policy, 2, &[FileChange, FileChange, FileChange, CutOff]));
+        assert_recovers(&three(policy, 1, &[MinimumChange, CutOff, Lag]));
+    }
 }
 
 #[test]
 fn reassignments_lose_nothing() {
     assert_recovers(&three(Commit, 2, &POWER_FAILURES).with(&[Reassignment, CutOff]).on(3, 4));
-    assert_recovers(&three(Unset, 1, &[Reassignment, Reassignment, PowerFailure]).on(2, 3));
+    assert_recovers(&three(Commit, 1, &[Reassignment, Reassignment, PowerFailure]).on(2, 3));
+    assert_recovers(&three(Os, 2, &[Reassignment, Reassignment, PowerFailure]).on(2, 3));
 }
 
 #[test]
@@ -97,7 +101,8 @@ fn planned_changes_keep_the_records_of_acks_1() {
 
 #[test]
 fn the_level_can_be_raised_at_any_step() {
-    assert_recovers(&two(Unset, 1, &[PowerFailure]).at_level(METADATA_LEVEL_MIN));
+    assert_recovers(&two(Commit, 1, &[PowerFailure]).at_level(METADATA_LEVEL_MIN));
+    assert_recovers(&two(Os, 2, &[PowerFailure]).at_level(METADATA_LEVEL_MIN));
     assert_recovers(&three(Commit, 2, &POWER_FAILURES).at_level(METADATA_LEVEL_MIN));
 }
 
@@ -107,13 +112,13 @@ fn if_the_only_copy_of_a_record_may_be_gone_the_operator_decides() {
         assert_findings(&two(Commit, 1, &[fault]), &[Finding::NeedsOperator]);
     }
     // The damaged record was never committed, but the followers cannot fetch past it.
-    assert_findings(&three(Unset, 2, &[InnerDamage]), &[Finding::NeedsOperator]);
+    assert_findings(&three(Commit, 2, &[InnerDamage]), &[Finding::NeedsOperator]);
 }
 
 #[test]
 fn a_volume_that_returns_stands_in_for_a_lost_disk() {
     use Step::{Crash, Start, Swap};
-    for policy in [Commit, Unset] {
+    for policy in [Commit, Os] {
         let scenario = two(policy, 2, &[Unmount, NewDisk, FailedStart]);
         let unmounted = [Crash(1), Step::Unmount(1), Start(1)];
         let history = [&unmounted[..], &[Crash(0), Step::NewDisk(0), Crash(1), Swap(1)]].concat();
@@ -128,7 +133,7 @@ const REBUILT: [Step; 4] = [Step::FailDirectory(1), Step::Rebuild(1), Step::Fetc
 #[test]
 fn a_failed_directory_and_its_rebuild_lose_nothing() {
     assert_recovers(&three(Commit, 2, &[FailedDirectory, PowerFailure, CutOff]));
-    assert_recovers(&two(Unset, 1, &[FailedDirectory, UnopenedDirectory]));
+    assert_recovers(&two(Commit, 1, &[FailedDirectory, UnopenedDirectory]));
 }
 
 #[test]
@@ -160,7 +165,7 @@ fn each_part_of_the_controllers_rule_is_needed() {
         (Controller::NoSecondCopy, two(Os, 1, &[PowerFailure]).writes(0)),
         (Controller::CrashIsClean, three(Os, 2, &[PowerFailure])),
         (Controller::ShortLogElected, three(Os, 2, &[PowerFailure])),
-        (Controller::WaitsForEveryReplica, three(Unset, 2, &[]).after(&[Step::Crash(2)])),
+        (Controller::WaitsForEveryReplica, three(Os, 2, &[]).after(&[Step::Crash(2)])),
         (Controller::MissingLogElected, two(Commit, 1, &[NewDisk])),
         (Controller::OutdatedLogTrusted, two(Commit, 1, &[Unmount])),
         (Controller::OutdatedLogTrusted, two(Commit, 1, &[OlderCopy])),
@@ -184,8 +189,8 @@ fn each_part_of_the_controllers_rule_is_needed() {
 #[test]
 fn each_part_of_the_replicas_rule_is_needed() {
     for (mutant, scenario) in [
-        (Replica::CommitBeforeRelease, two(Unset, 1, &[CutOff, Lag])),
-        (Replica::ResponseHidesElr, two(Unset, 1, &[CutOff, Lag])),
+        (Replica::CommitBeforeRelease, two(Os, 1, &[CutOff, Lag])),
+        (Replica::ResponseHidesElr, two(Os, 1, &[CutOff, Lag])),
         (Replica::ReleaseBeforeSync, two(Os, 1, &[PowerFailure]).writes(0)),
         (Replica::MarkBeforeSync, two(Os, 2, &[PowerFailure, PolicyChange])),
         (Replica::MarkOutsideIsr, two(Os, 2, &[PowerFailure, PolicyChange])),
@@ -213,7 +218,9 @@ fn assert_only_the_mutant_loses(scenario: &Scenario, disable_mutant: impl Fn()) 
 fn a_minimum_that_is_lowered_in_a_file_leaves_no_stale_eligible_leader() {
     use Step::{ChangeFile, Start, Stop, Write};
     let history = [Stop(0), Stop(1), Write(2), Stop(2), ChangeFile(2), Start(2), Stop(2)];
-    assert_eq!(replay(&three(Unset, 2, &[FileChange]), &history), None);
+    for policy in [Commit, Os] {
+        assert_eq!(replay(&three(policy, 2, &[FileChange]), &history), None);
+    }
 }
 
 /// The search finds this loss in release 0.7.0 too. It is Figure 8 of the Raft paper.
@@ -222,7 +229,7 @@ fn a_diverged_log_of_an_epoch_in_between_does_not_win() {
     use Step::{Crash, Fetch, Start, Stop, Write};
     let divergence = [Crash(2), Write(0), Start(2), Fetch(2), Stop(0), Start(0), Write(1), Stop(1)];
     let history = [&divergence[..], &[Fetch(0), Crash(0), Start(1), Stop(2)]].concat();
-    for policy in [Unset, Commit] {
+    for policy in [Commit, Os] {
         assert_eq!(replay(&three(policy, 2, &[]), &history), None);
     }
 }

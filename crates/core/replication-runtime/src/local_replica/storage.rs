@@ -409,7 +409,7 @@ impl ReplicaLog for ReplicaStorage {
         self.log.delete_records_before(offset)
     }
 
-    fn update_flush_policy(&mut self, _: usize) -> bool {
+    fn update_flush_policy(&mut self) -> bool {
         let flush = self.settings.flush;
         let has_changed = self.flush != flush;
         if has_changed {

@@ -54,7 +54,6 @@ fn log(written: i64, synced: i64) -> LogEnd {
 fn rules(durability: Durability) -> PartitionConfig {
     PartitionConfig {
         durability,
-        durability_alone: durability,
         ..PartitionConfig::default()
     }
 }

@@ -66,7 +66,6 @@ impl Link {
         };
         let rules = PartitionConfig {
             durability: Durability::Synced,
-            durability_alone: Durability::Synced,
             ..PartitionConfig::default()
         };
         let partition = |_| Partition {

@@ -38,7 +38,6 @@ impl MarkState {
         }
         PartitionConfig {
             durability: Durability::Synced,
-            durability_alone: Durability::Synced,
             ..rules
         }
     }
@@ -48,7 +47,7 @@ impl<P, F: ParkedFetch> Replica<P, F> {
     /// Writes or removes the mark, when that is due. Call it after a change of the rules or the assignment, and after a sync.
     #[inline]
     pub(super) fn update_mark(&mut self, log: &mut impl ReplicaLog, effects: &mut Vec<Effect<P, F>>) {
-        let always_syncs = self.assigned_rules().always_syncs();
+        let always_syncs = self.rules.always_syncs();
         let due_at = self.mark.due_at.take();
         if always_syncs && self.mark.may_write && !log.has_durable_mark() && !self.has_stopped_writes() {
             let end = log.log_end();

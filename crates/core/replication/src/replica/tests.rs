@@ -119,7 +119,7 @@ impl ReplicaLog for CountingLog {
         Offset::ZERO
     }
 
-    fn update_flush_policy(&mut self, _: usize) -> bool {
+    fn update_flush_policy(&mut self) -> bool {
         false
     }
 
@@ -246,38 +246,31 @@ fn a_reassignment_awaits_the_sync_of_what_the_replica_had_and_delays_no_produce(
 }
 
 #[test]
-fn a_replica_that_may_be_left_alone_acknowledges_only_what_it_has_synced() {
-    for leader in [ME, OTHER] {
-        let mut log = CountingLog {
-            end: 4,
-            synced: Some(3),
-            ..CountingLog::default()
+fn a_leader_that_may_be_left_alone_acknowledges_only_what_it_has_synced() {
+    let mut log = CountingLog {
+        end: 4,
+        synced: Some(3),
+        ..CountingLog::default()
+    };
+    let rules = PartitionConfig {
+        acks_one_skips_sync: true,
+        ..always_syncing()
+    };
+    let mut replica = TestReplica::new(&log, ME, rules, Offset::ZERO);
+    // The epochs do not change, as when a leader has already learned them from its AlterPartition response.
+    for may_be_left_alone in [false, true, false] {
+        let assignment = Assignment {
+            may_be_left_alone,
+            ..led_by(ME, 1)
         };
-        let rules = PartitionConfig {
-            durability_alone: Durability::Synced,
-            ..PartitionConfig::default()
-        };
-        let mut replica = TestReplica::new(&log, ME, rules, Offset::ZERO);
-        // The epochs do not change, as when a leader has already learned them from its AlterPartition response.
-        for (step, may_be_left_alone) in [false, true, false].into_iter().enumerate() {
-            let assignment = Assignment {
-                may_be_left_alone,
-                ..led_by(leader, 1)
-            };
-            let effects = replica.assign(&mut log, &assignment, 0).unwrap().effects;
-            // In the last step, a leader may ask once more for the sync that is under way.
-            assert!(effects.iter().any(|effect| matches!(effect, Effect::Sync)) == may_be_left_alone || step == 2);
-            let acknowledges =
-                replica.role().is_acknowledged(Acks::Leader, Offset(4)) || replica.next_fetch(&log, FetchMode::OneAtATime).is_some();
-            assert_eq!(acknowledges, !may_be_left_alone);
-        }
+        replica.assign(&mut log, &assignment, 0).unwrap();
+        assert_eq!(replica.role().is_acknowledged(Acks::Leader, Offset(4)), !may_be_left_alone);
     }
 }
 
 fn always_syncing() -> PartitionConfig {
     PartitionConfig {
         durability: Durability::Synced,
-        durability_alone: Durability::Synced,
         ..PartitionConfig::default()
     }
 }

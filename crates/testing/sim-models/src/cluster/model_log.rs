@@ -277,7 +277,7 @@ impl ReplicaLog for ModelLog {
     }
 
     /// There is no flush timer here.
-    fn update_flush_policy(&mut self, _: usize) -> bool {
+    fn update_flush_policy(&mut self) -> bool {
         false
     }
 

@@ -61,7 +61,6 @@ impl Plan {
         };
         let rules = PartitionConfig {
             durability,
-            durability_alone: Durability::Synced,
             acks_one_skips_sync: false,
             min_insync_replicas: *random.pick(&[1, 2, 2, 2, 3]),
             replica_lag_time_ms_max: LAG_MS_MAX,
@@ -122,7 +121,6 @@ impl Plan {
             replicas: 2,
             rules: PartitionConfig {
                 durability: Durability::Written,
-                durability_alone: Durability::Synced,
                 acks_one_skips_sync: false,
                 min_insync_replicas: 1,
                 replica_lag_time_ms_max: LAG_MS_MAX,

@@ -172,8 +172,7 @@ impl World {
     }
 
     pub(super) fn synced(&mut self, index: usize, partition: usize, to: i64, truncations: u32) -> Result<(), Violation> {
-        let rules = self.plan.rules;
-        let is_commit = [rules.durability, rules.durability_alone].contains(&Durability::Synced);
+        let is_commit = self.plan.rules.durability == Durability::Synced;
         let Some((log, replica)) = self.brokers[index].replica(partition) else {
             return Ok(());
         };
