@@ -158,7 +158,7 @@ pub(crate) async fn run(shared: Rc<Shared>, client: Client, index: usize) -> Res
         Client::Replayer => consumers::replay(&shared).await,
         Client::TableWriter => tables::write(&shared).await,
         Client::Monitor => loop {
-            status::check_outages(shared.active()).await?;
+            status::check_outages(&shared).await?;
             shared.completed(client);
             think(6_000).await;
         },

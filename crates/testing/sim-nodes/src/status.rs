@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
+use crate::clients::Shared;
 use crate::os::now;
 use crate::{Cluster, trace};
 
@@ -12,12 +13,16 @@ use crate::{Cluster, trace};
 const DETECTION_TIME: Duration = Duration::from_secs(6);
 
 /// Fails the run if the report hides a node that is down.
-pub(crate) async fn check_outages(cluster: &Cluster) -> Result<()> {
-    let started = now();
+pub(crate) async fn check_outages(shared: &Shared) -> Result<()> {
+    let (cluster, started) = (shared.active(), now());
     let report = report(cluster).await?;
     for id in cluster.nodes() {
         let Some(since) = cluster.node(id).down_since else { continue };
-        if started < since + DETECTION_TIME {
+        // A controller that is no broker leaves the cluster when the operator removes its vote.
+        let has_left = shared.removed_voters.borrow().contains(&id)
+            && !cluster.brokers().contains(&id)
+            && !items(&report["quorum"]["voters"]).any(|voter| voter["id"] == id);
+        if started < since + DETECTION_TIME || has_left {
             continue;
         }
         // A timeout is no evidence, so only the controller can confirm that a silent node is down.
