@@ -3,7 +3,7 @@
 use crate::fixture::compaction::*;
 use crate::fixture::*;
 use bytes::Bytes;
-use dohle_protocol::batch::{RecordBatch, TimestampType};
+use dohle_protocol::batch::{BatchHeader, RecordBatch, TimestampType};
 use dohle_protocol::builder::RecordBatchBuilder;
 use dohle_protocol::compression::Compression;
 use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
@@ -33,6 +33,23 @@ fn the_last_record_of_each_key_stays_at_its_offset() {
         "a reader of an offset that is gone gets the next record"
     );
     assert_eq!(entries_from(&view, 5).len(), 2);
+}
+
+#[test]
+fn the_first_batch_of_each_later_leader_epoch_stays_as_an_empty_one() {
+    let disk = FaultyDisk::new();
+    let log = new_shared(&disk, compacted());
+    for epoch in [0, 0, 2, 2, 2, 3, 5, 5, 5] {
+        log.lock().append_as_leader(keyed(&[("a", Some("1"))]), context(epoch)).unwrap();
+    }
+    clean_all(&log, NOW_MS);
+    // The second round merges the segments, and the third finds nothing to change.
+    for _ in 0..2 {
+        clean_again(&log);
+        let summary = |header: BatchHeader| (header.base_offset.0, header.partition_leader_epoch.0, header.record_count);
+        let batches = Vec::from_iter(headers(&log).into_iter().map(summary));
+        assert_eq!(batches[..4], [(2, 2, 0), (5, 3, 0), (6, 5, 0), (8, 5, 1)]);
+    }
 }
 
 #[test]

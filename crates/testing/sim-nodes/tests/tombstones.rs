@@ -429,3 +429,25 @@ fn a_deleted_group_stays_deleted_after_a_long_absence() {
         assert!(cluster.log(4).contains(COPIED));
     });
 }
+
+/// Broker 4 is away with a record that it never committed. Broker 3 has copied the log after compaction removed the record at that offset.
+#[test]
+fn a_copy_of_a_compacted_log_knows_where_each_leader_epoch_began() {
+    simulate(|| {
+        let cluster = three_brokers();
+        let log = compacted(&cluster, &[4, 2]);
+        put(&cluster, &log, "ann", Some("Rome"));
+        network::cut(4, 2);
+        let uncommitted = vec![record(&log, "bob", Some("Oslo"))];
+        let producer = cluster.producer(&[("acks", "1"), ("enable.idempotence", "false")]);
+        log.send(&producer, uncommitted).unwrap();
+        cluster.crash(4);
+        compact(&cluster, &log);
+        network::heal();
+        log.start_move_to(&[3, 4]);
+        wait_until("broker 3 leads", || log.leader() == 3);
+        cluster.restart(4);
+        log.move_to(&[4]);
+        assert_eq!(entries(&log), ["ann=Rome"]);
+    });
+}

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dohle_protocol::batch::{BatchHeader, RecordBatch, TimestampType};
 use dohle_protocol::builder::{self, RecordBatchBuilder};
-use dohle_protocol::id::{Offset, ProducerEpoch, ProducerId};
+use dohle_protocol::id::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use dohle_protocol::record::{DecodeLimits, Record, RecordError, RecordView};
 
 use super::cleaned_txns::{CleanedTxns, Marker};
@@ -56,6 +56,9 @@ pub(crate) struct BatchFilter<'a> {
     pub(crate) keys: &'a OffsetMap,
     pub(crate) txns: &'a mut CleanedTxns,
     pub(crate) last_batches: &'a BTreeMap<ProducerId, LastBatch>,
+    /// The latest leader epoch so far. The first batch of a later one is retained, because a replica that copies the log learns from it
+    /// where that epoch began. Otherwise it would miss a follower's divergence there.
+    pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) config: &'a Arc<LogConfig>,
     pub(crate) now_ms: i64,
     pub(crate) hold: TombstoneHold,
@@ -78,8 +81,10 @@ impl BatchFilter<'_> {
         } else {
             (self.txns.on_data(header), false)
         };
+        let begins_epoch = header.partition_leader_epoch > self.leader_epoch;
+        self.leader_epoch = self.leader_epoch.max(header.partition_leader_epoch);
         // A gap stays, because the schema registry skips as many ids as it has offsets.
-        let keep_empty = ends_segment || self.is_last_of_producer(header) || header.is_gap();
+        let keep_empty = ends_segment || begins_epoch || self.is_last_of_producer(header) || header.is_gap();
         let found = if is_discarded {
             RetainedRecords::default()
         } else {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dohle_protocol::batch::{RecordBatch, batches};
-use dohle_protocol::id::Offset;
+use dohle_protocol::id::{LeaderEpoch, Offset};
 
 use super::batch_filter::{BatchFilter, Retained};
 use super::cleaned_txns::CleanedTxns;
@@ -90,6 +90,8 @@ impl Compactor {
             keys: &self.keys,
             txns: &mut self.filter_txns,
             last_batches: &BTreeMap::new(),
+            // Replicas never copy objects.
+            leader_epoch: LeaderEpoch(i32::MAX),
             config: &self.config,
             now_ms,
             hold: TombstoneHold::NONE,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use dohle_protocol::batch::{BatchHeader, RecordBatch};
-use dohle_protocol::id::{Offset, ProducerId};
+use dohle_protocol::id::{LeaderEpoch, Offset, ProducerId};
 
 use super::batch_filter::{BatchFilter, LastBatch, Retained, last_batches};
 use super::cleaned_txns::CleanedTxns;
@@ -177,6 +177,8 @@ impl Cleaning {
             keys: &keys,
             txns: &mut CleanedTxns::new(self.aborted.clone()),
             last_batches: &self.last_batches,
+            // No log can diverge before the first epoch.
+            leader_epoch: LeaderEpoch(0),
             config: &self.config,
             now_ms: self.now_ms,
             hold: self.hold,
@@ -308,13 +310,13 @@ impl Cleaning {
         filter: &mut BatchFilter<'_>,
         meter: &Meter<'_, C>,
     ) -> Result<bool, CleanError> {
-        let txns_before = filter.txns.clone();
+        let before = (filter.txns.clone(), filter.leader_epoch);
         let mut scan = self.scan_from(self.log_start, segment, end)?;
         while let Some((position, batch)) = self.next_batch(&mut scan, segment, end, meter)? {
             let is_last = position + batch.bytes.len() as u64 == segment.size();
             let filtered = filter.filter(&batch, is_last).map_err(|source| undecodable(&batch, source))?;
             if filtered.retained != Retained::Whole {
-                *filter.txns = txns_before;
+                (*filter.txns, filter.leader_epoch) = before;
                 return Ok(false);
             }
         }

@@ -58,3 +58,29 @@ fn an_open_transaction_keeps_its_outcome_whether_or_not_its_marker_has_expired()
         });
     }
 }
+
+#[test]
+fn a_copy_goes_on_if_compaction_has_removed_all_records_of_its_last_leader_epoch() {
+    simulate(|| {
+        let source = Cluster::builder(3)
+            .set("log.roll.ms", "1000")
+            .set("log.cleaner.backoff.ms", "100")
+            .set("log.cleaner.min.cleanable.ratio", "0")
+            .start();
+        let target = Cluster::start(1);
+        let original = source.topic("t").on(&[1]).set("cleanup.policy", "compact").create();
+        let producer = source.producer(&[]);
+        put(&original, &producer, "first", "first");
+        original.move_to(&[2]);
+        put(&original, &producer, "key", "old");
+        create_mirror(&source, &target, "");
+        wait_for_copy(&target, "t", &json!({"end_offset": 2, "lag": 0}));
+        target.dohle("mirror pause m").success();
+
+        original.move_to(&[1]);
+        (0..4).for_each(|_| put(&original, &producer, "key", "new"));
+        original.move_to(&[3]);
+        target.dohle("mirror resume m").success();
+        wait_for_copy(&target, "t", &json!({"state": "mirroring", "end_offset": 6, "lag": 0}));
+    });
+}
