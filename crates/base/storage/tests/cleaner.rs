@@ -36,7 +36,7 @@ fn the_last_record_of_each_key_stays_at_its_offset() {
 }
 
 #[test]
-fn the_first_batch_of_each_later_leader_epoch_stays_as_an_empty_one() {
+fn the_first_batch_of_each_leader_epoch_stays_as_an_empty_one() {
     let disk = FaultyDisk::new();
     let log = new_shared(&disk, compacted());
     for epoch in [0, 0, 2, 2, 2, 3, 5, 5, 5] {
@@ -48,7 +48,7 @@ fn the_first_batch_of_each_later_leader_epoch_stays_as_an_empty_one() {
         clean_again(&log);
         let summary = |header: BatchHeader| (header.base_offset.0, header.partition_leader_epoch.0, header.record_count);
         let batches = Vec::from_iter(headers(&log).into_iter().map(summary));
-        assert_eq!(batches[..4], [(2, 2, 0), (5, 3, 0), (6, 5, 0), (8, 5, 1)]);
+        assert_eq!(batches, [(0, 0, 0), (2, 2, 0), (5, 3, 0), (6, 5, 0), (8, 5, 1)]);
     }
 }
 

@@ -29,6 +29,11 @@ pub trait ReplicaLog {
     /// The largest epoch in the log that is not above `epoch`, and its end offset.
     fn epoch_end(&self, epoch: LeaderEpoch) -> Option<EpochEnd>;
 
+    /// The earliest leader epoch that the log knows, or [`LeaderEpoch::NONE`]. A log that is never compacted need not report it.
+    fn first_epoch(&self) -> LeaderEpoch {
+        LeaderEpoch::NONE
+    }
+
     /// Where the epochs before that of the last record end, latest first. They show whether this log continues a shorter one.
     fn earlier_epochs(&self) -> Vec<EarlierEpoch> {
         let before = |epoch: LeaderEpoch| {

@@ -430,24 +430,34 @@ fn a_deleted_group_stays_deleted_after_a_long_absence() {
     });
 }
 
-/// Broker 4 is away with a record that it never committed. Broker 3 has copied the log after compaction removed the record at that offset.
+/// Broker 4 returns with records that it never committed. Its leader has copied the log after compaction removed the records at those offsets.
+fn entries_after_a_divergence(log_start: i64) -> Vec<String> {
+    let cluster = three_brokers();
+    let log = compacted(&cluster, &[4, 2]);
+    log.alter_topic(&[("cleanup.policy", "compact,delete")]).unwrap();
+    put(&cluster, &log, "ann", Some("Rome"));
+    network::cut(4, 2);
+    let producer = cluster.producer(&[("acks", "1"), ("enable.idempotence", "false")]);
+    for key in ["bob", "eve"] {
+        log.send(&producer, vec![record(&log, key, Some("Oslo"))]).unwrap();
+    }
+    cluster.crash(4);
+    compact(&cluster, &log);
+    network::heal();
+    log.delete_records(log_start);
+    log.start_move_to(&[3, 4]);
+    wait_until("broker 3 leads", || log.leader() == 3);
+    cluster.restart(4);
+    log.move_to(&[4]);
+    entries(&log)
+}
+
 #[test]
 fn a_copy_of_a_compacted_log_knows_where_each_leader_epoch_began() {
-    simulate(|| {
-        let cluster = three_brokers();
-        let log = compacted(&cluster, &[4, 2]);
-        put(&cluster, &log, "ann", Some("Rome"));
-        network::cut(4, 2);
-        let uncommitted = vec![record(&log, "bob", Some("Oslo"))];
-        let producer = cluster.producer(&[("acks", "1"), ("enable.idempotence", "false")]);
-        log.send(&producer, uncommitted).unwrap();
-        cluster.crash(4);
-        compact(&cluster, &log);
-        network::heal();
-        log.start_move_to(&[3, 4]);
-        wait_until("broker 3 leads", || log.leader() == 3);
-        cluster.restart(4);
-        log.move_to(&[4]);
-        assert_eq!(entries(&log), ["ann=Rome"]);
-    });
+    simulate(|| assert_eq!(entries_after_a_divergence(0), ["ann=Rome"]));
+}
+
+#[test]
+fn a_follower_drops_what_it_has_before_the_first_leader_epoch_of_a_compacted_copy() {
+    simulate(|| assert_eq!(entries_after_a_divergence(2), [""; 0]));
 }

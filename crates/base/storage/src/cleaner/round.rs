@@ -177,8 +177,7 @@ impl Cleaning {
             keys: &keys,
             txns: &mut CleanedTxns::new(self.aborted.clone()),
             last_batches: &self.last_batches,
-            // No log can diverge before the first epoch.
-            leader_epoch: LeaderEpoch(0),
+            leader_epoch: LeaderEpoch::NONE,
             config: &self.config,
             now_ms: self.now_ms,
             hold: self.hold,

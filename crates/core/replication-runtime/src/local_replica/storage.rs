@@ -278,6 +278,10 @@ impl ReplicaLog for ReplicaStorage {
         known(self.log.end_offset_for_epoch(epoch))
     }
 
+    fn first_epoch(&self) -> LeaderEpoch {
+        self.log.epochs().entries().first().map_or(LeaderEpoch::NONE, |first| first.epoch)
+    }
+
     fn epoch_end_as_leader(&self, leader_epoch: LeaderEpoch, epoch: LeaderEpoch) -> Option<EpochEnd> {
         let log_end = self.log.log_end_offset();
         known(self.log.epochs().end_offset_for_leader(leader_epoch, epoch, log_end))

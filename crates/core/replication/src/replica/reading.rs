@@ -123,7 +123,14 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         effects: &mut Vec<Effect<P, F>>,
     ) -> Result<FollowerFetchResult, ErrorCode> {
         let leader_epoch = self.role.leader_epoch();
-        let epoch_end = |epoch| log.epoch_end_as_leader(leader_epoch, epoch);
+        let epoch_end = |epoch| {
+            let mut end = log.epoch_end_as_leader(leader_epoch, epoch)?;
+            // A copy of a compacted log may have no batch at its start. It cannot confirm what a follower has there.
+            if epoch < log.first_epoch() {
+                end.end_offset = end.end_offset.min(log.log_start());
+            }
+            Some(end)
+        };
         let (result, more) = self.transition(log, |role| role.on_follower_fetch(fetch, log.log_start(), epoch_end, now_ms))?;
         if effects.is_empty() {
             *effects = more;
