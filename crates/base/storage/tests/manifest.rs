@@ -118,6 +118,19 @@ fn damage_to_any_file_but_a_segment_changes_nothing() {
 }
 
 #[test]
+fn a_transaction_index_is_not_trusted_once_the_manifest_is_lost() {
+    // A power cut during a rebuild can leave it empty.
+    let damages: [fn(&mut Vec<u8>); 2] = [Vec::clear, |bytes| bytes[17] ^= 1];
+    for (is_clean, damage) in [true, false].into_iter().flat_map(|is_clean| damages.map(|it| (is_clean, it))) {
+        let disk = stopped(is_clean);
+        let expected = content(&start(&disk.crash(0)).1);
+        disk.tamper(&path(&files(&disk, "txnindex")[0]), damage);
+        disk.remove_file(&path(MANIFEST)).unwrap();
+        assert_eq!(content(&start(&disk).1), expected, "clean: {is_clean}");
+    }
+}
+
+#[test]
 fn all_derived_files_are_rebuilt_with_and_without_a_manifest() {
     let removals: [&[&str]; 4] = [
         &["index", "snapshot", "checkpoint"],

@@ -77,6 +77,8 @@ pub(super) struct Opening {
     pub(super) state: OpenState,
     pub(super) files: Inventory,
     pub(super) checkpoint: Option<EpochCache>,
+    /// The checksums of the transaction indexes are gone with it.
+    has_lost_manifest: bool,
     now_ms: i64,
 }
 
@@ -194,7 +196,7 @@ impl PartitionLog {
         self.log_start = start.min(self.log_end);
         self.report_losses(found, plan, tail, start)?;
         self.load_epochs(manifest, &tail.checkpoint, intact);
-        self.load_txn_indexes(&found.files, plan, verified_from)?;
+        self.load_txn_indexes(found, plan, verified_from)?;
         let replay = Replay {
             dir: &self.dir,
             segments: &self.segments,
@@ -309,11 +311,11 @@ impl PartitionLog {
         self.durability.on_epochs(*checkpoint != self.epochs);
     }
 
-    /// Reads the transaction indexes. Resets those that differ from the manifest, and those of the verified segments.
-    fn load_txn_indexes(&mut self, files: &Inventory, plan: &Plan, verified_from: usize) -> io::Result<()> {
+    /// Reads the transaction indexes. Resets those that differ from the manifest or have lost it, and those of the verified segments.
+    fn load_txn_indexes(&mut self, found: &Opening, plan: &Plan, verified_from: usize) -> io::Result<()> {
         for (at, (segment, (entry, _))) in self.segments.iter().zip(&plan.segments).enumerate() {
             let base_offset = segment.base_offset();
-            let has_file = files.has(base_offset, file_name::TXN_INDEX);
+            let has_file = found.files.has(base_offset, file_name::TXN_INDEX);
             let mut aborted = segment.aborted();
             if at < verified_from {
                 let is_valid = match has_file.then(|| aborted.load(base_offset)) {
@@ -322,11 +324,13 @@ impl PartitionLog {
                 };
                 let is_complete = entry
                     .txn_index_crc
-                    .map_or(has_file || segment.size() == 0, |crc| crc == aborted.crc());
+                    .map_or(has_file && !found.has_lost_manifest || segment.size() == 0, |crc| {
+                        crc == aborted.crc()
+                    });
                 if is_valid && (is_complete || mutant_is(Mutant::LostAbortsIgnored)) {
                     continue;
                 }
-                if has_file || entry.txn_index_crc.is_some() {
+                if !found.has_lost_manifest && (has_file || entry.txn_index_crc.is_some()) {
                     tracing::warn!(dir = %self.dir.path().display(), segment = base_offset.0, "rebuilding a transaction index");
                 }
                 self.manifest.mark_outdated();
@@ -425,6 +429,7 @@ fn load(
     }
     let found = Opening {
         checkpoint: if files.has_epochs { dir.read_epochs()? } else { None },
+        has_lost_manifest: matches!(stored, Err(Origin::LostManifest)),
         dir,
         identity,
         config,
