@@ -5,7 +5,7 @@
 //! logs, and needs one log without a known loss. Otherwise the partition waits for a volume, or for the operator.
 
 use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
-use dohle_protocol::messages::broker_heartbeat::{EarlierEpoch, ReplicaReport};
+use dohle_protocol::messages::broker_heartbeat::{CUT_SHORT, EarlierEpoch, INTACT, ReplicaReport};
 use dohle_replication::Condition;
 
 use crate::mutant::{Mutant, mutant_is};
@@ -34,6 +34,8 @@ pub(super) struct Log {
     last_epoch: LeaderEpoch,
     end: Offset,
     condition: Condition,
+    /// Whether the log has all records below its end. It may have lost later ones.
+    is_contiguous: bool,
 }
 
 /// Why an operator's unclean election is refused.
@@ -47,10 +49,13 @@ pub(in crate::controller) enum Obstacle {
 
 impl Log {
     pub(super) fn of(report: &ReplicaReport) -> Log {
+        let condition = Condition::of(report);
         Log {
             last_epoch: LeaderEpoch(report.last_epoch),
             end: Offset(report.log_end),
-            condition: Condition::of(report),
+            condition,
+            is_contiguous: condition > Condition::Missing
+                && (report.condition == INTACT || report.condition == CUT_SHORT && report.damage_end < 0),
         }
     }
 
@@ -72,7 +77,7 @@ impl Replica {
 
     /// Whether the replica has the last record of `other`, and therefore all before it. An epoch has one leader, so that is the same record.
     fn continues(&self, other: Log) -> bool {
-        let Some(log) = self.log.filter(|log| log.condition == Condition::Intact && !self.is_outdated) else {
+        let Some(log) = self.log.filter(|log| log.is_contiguous && !self.is_outdated) else {
             return false;
         };
         let earlier = self.earlier_epochs.iter().map(|it| (LeaderEpoch(it.epoch), Offset(it.end_offset)));
@@ -199,6 +204,7 @@ mod tests {
                         last_epoch,
                         end,
                         condition,
+                        is_contiguous: matches!(condition, Condition::Intact | Condition::CutShort),
                     })
                 };
                 match name {
@@ -270,7 +276,12 @@ mod tests {
             (&["intact=10", "later intact=12 after=9"], Some(1)),
             (&["intact=10", "later intact=12 after=10"], Some(2)),
             (&["intact=10", "target intact=12"], Some(2)),
-            (&["intact=10", "cut=12", "target intact=12", "outdated intact=12"], Some(1)),
+            (&["intact=10", "cut=12"], Some(2)),
+            (&["intact=10", "cut=10"], Some(1)),
+            (
+                &["intact=10", "damaged-below-15=20", "target intact=12", "outdated intact=12"],
+                Some(1),
+            ),
             (&["intact=10", "fenced intact=10", "fenced redundant", "unreadable"], Some(1)),
             (&["intact=10", "fenced intact=12"], None),
             (&["intact=10", "fenced intact=12", "intact=12"], Some(3)),
@@ -284,6 +295,19 @@ mod tests {
                 "{descriptions:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_lost_end_does_not_hide_damage_within_a_log() {
+        let log = |damage_end| {
+            Log::of(&ReplicaReport {
+                condition: CUT_SHORT,
+                log_end: 12,
+                damage_end,
+                ..ReplicaReport::default()
+            })
+        };
+        assert!(log(-1).is_contiguous && !log(5).is_contiguous);
     }
 
     #[test]
