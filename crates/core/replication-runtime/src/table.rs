@@ -721,6 +721,9 @@ impl ReplicaTable {
         (state, high_watermark): (OpenState, Offset),
         assignment: &TopicAssignment,
     ) -> Result<Arc<LocalReplica>, OpenFailure> {
+        if directory.is_offline() && !directory.is_abandoned() {
+            return Err(OpenFailure::permanent("its log directory is offline".to_owned()));
+        }
         let disk: Arc<dyn Disk> = Arc::clone(directory.disk()) as _;
         let config = Arc::clone(&assignment.settings.log);
         let log = PartitionLog::open(disk, dir, identity, config, state, clock::now_ms())

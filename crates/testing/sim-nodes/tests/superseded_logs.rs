@@ -1,6 +1,9 @@
 //! On a broker with two log directories, a log that stays behind in a failed one is never elected, and any other that returns is.
 
+use std::io::ErrorKind;
+
 use dohle_sim_nodes::{Cluster, MachineId, Partition, block_on, network, secs, simulate, sleep, wait_until};
+use dohle_storage::disk::Operation;
 
 use crate::missing_volumes::{assert_has_all, assert_waits_for_missing_log, remount};
 
@@ -106,4 +109,21 @@ fn one_of_two_volumes_that_returns_stands_in_for_the_disks_of_the_last_in_sync_r
             assert_has_all(&partition, &[2, 3], 10);
         });
     }
+}
+
+#[test]
+fn a_directory_that_cannot_store_the_broker_epoch_is_not_taken_for_an_older_copy() {
+    simulate(|| {
+        let (cluster, partition) = with_log_in(1, 2, "off", "1");
+        cluster.stop(2);
+        partition.write(10..20);
+        cluster.stop(3);
+        let file = format!("{}/broker-epoch", cluster.log_dirs(3)[1]);
+        cluster.boot(3);
+        cluster.disk(3).fail(Operation::Write, &file, ErrorKind::Other, u64::MAX);
+        sleep(secs(10));
+        cluster.crash(3);
+        cluster.restart_all();
+        assert_has_all(&partition, &[2, 3], 20);
+    });
 }

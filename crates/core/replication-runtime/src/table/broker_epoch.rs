@@ -49,6 +49,8 @@ impl ReplicaTable {
         if directory.broker_epoch() != me.epoch && may_store_epoch(image, me.id, directory.broker_epoch()) {
             match write(directory, me.epoch) {
                 Ok(()) => directory.set_broker_epoch(me.epoch),
+                // Replicas that stayed in sync without the epoch would count as older copies after the next crash.
+                Err(error) if TransientError::of(&error).is_none() => directory.disk().fail(&error),
                 Err(error) => tracing::warn!(dir = %directory.path().display(), %error, "failed to store the broker epoch"),
             }
         }
