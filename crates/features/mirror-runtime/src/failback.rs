@@ -39,6 +39,8 @@ pub(crate) fn attach(topics: &mut [SourceTopic], reverse: &[MirrorStatus]) -> Re
                 rewind_offset: it.end_offset,
                 rewind_epoch: it.stop_epoch,
                 keeps_below: it.start_offset.max(it.restart_offset),
+                // The source may have missed tombstones that this cluster has applied.
+                needs_comparison: it.needs_comparison,
                 ..Default::default()
             })
             .collect();

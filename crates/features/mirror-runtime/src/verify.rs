@@ -84,7 +84,7 @@ async fn verify_partition(
     }
 }
 
-/// Fails the partition if it holds a key that the source has deleted.
+/// Fails the partition if one side holds a key that the other has deleted.
 pub(crate) async fn check_for_lost_tombstones(link: &Link, partition: &Partition) -> Result<()> {
     let source = link.source().await?;
     let late_gaps = partition.state.lock().late_gaps;
@@ -93,6 +93,9 @@ pub(crate) async fn check_for_lost_tombstones(link: &Link, partition: &Partition
     match compared.as_ref().map_err(|error| error.downcast_ref::<Difference>()) {
         Ok(_) => state.wanted.needs_comparison = state.late_gaps != late_gaps,
         Err(Some(Difference::OnlyMirror(offset))) => partition.fail(&mut state, &Failure::TombstoneExpired(*offset)),
+        Err(Some(Difference::OnlySource(offset))) if offset.0 < state.stored.rewind_offset => {
+            partition.fail(&mut state, &Failure::UndeletedAtSource(*offset))
+        }
         Err(Some(Difference::Changed(offset) | Difference::Outcome(offset) | Difference::OnlySource(offset))) => {
             partition.fail(&mut state, &Failure::Diverged(*offset))
         }

@@ -24,6 +24,11 @@ pub enum Failure {
     MarkerExpired(Offset),
     #[error("hole: the source has deleted the record at offset {0}, and its tombstone expired (delete.retention.ms) before it was copied")]
     TombstoneExpired(Offset),
+    #[error(
+        "the source still has the record at offset {0}, which was deleted here: before the failover, its tombstone expired \
+         (delete.retention.ms) without being copied"
+    )]
+    UndeletedAtSource(Offset),
     #[error("the source has a damaged message of format {magic} at offset {offset}, which cannot be converted")]
     OldFormat { magic: i8, offset: Offset },
     #[error(

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use dohle_client::ProducerRecord;
 use dohle_client::admin::offsets::at;
-use dohle_sim_nodes::{ClusterBuilder, DATA_DIR, network};
+use dohle_sim_nodes::{ClusterBuilder, DATA_DIR, millis, network};
 
 use super::*;
 
@@ -336,5 +336,41 @@ fn a_follower_that_has_compacted_beyond_an_unclean_election_is_copied_again() {
         cluster.stop(2);
         assert_eq!(table(&log), ["old", "old", "old", "new"]);
         assert_contains(&cluster.log(3), "the truncated records are set aside");
+    });
+}
+
+#[test]
+fn a_failback_names_a_key_whose_tombstone_the_failover_has_missed() {
+    simulate(|| {
+        let (main, standby) = (eager(1).start(), eager(1).start());
+        let topic = main.topic("t").set("cleanup.policy", "compact");
+        let (original, producer) = (topic.set("delete.retention.ms", "1000").create(), main.producer(&[]));
+        put(&original, &producer, 0..1, "deleted");
+        create_mirror(&main, &standby, "");
+        wait_for_end(&standby, 1);
+        standby.dohle("mirror pause m").success();
+        let tombstone = ProducerRecord {
+            key: Some("0".into()),
+            value: None,
+            ..original.record("")
+        };
+        original.send(&producer, vec![tombstone]).unwrap();
+        (0..8).for_each(|_| put(&original, &producer, 1..2, "kept"));
+
+        // The source fails between the copy and the comparison.
+        network::set_delay(*main.nodes().start(), *standby.nodes().start(), millis(500));
+        standby.dohle("mirror resume m").success();
+        wait_until("the copy", || describe(&standby, "t")["end_offset"].as_i64() > Some(1));
+        main.nodes().for_each(|id| main.crash(id));
+        assert_contains(&standby.dohle("mirror failover m").success(), "may hold deleted keys");
+        assert_eq!(table(&standby.partition("t", 0)), ["deleted", "kept"]);
+
+        main.restart_all();
+        fail_back(&main, &standby);
+        wait_until("the failure", || {
+            describe(&main, "t")["error"]
+                .to_string()
+                .contains("still has the record at offset 0")
+        });
     });
 }
