@@ -161,6 +161,16 @@ impl<'a> Checker<'a> {
         }
     }
 
+    /// Reads on until it finds damage. Returns whether there is none.
+    pub(crate) fn is_intact(mut self) -> io::Result<bool> {
+        loop {
+            match self.next()? {
+                Some(Checked::Intact(..)) => {}
+                other => return Ok(other.is_none()),
+            }
+        }
+    }
+
     pub(crate) fn next(&mut self) -> io::Result<Option<Checked>> {
         let position = self.position;
         if position >= self.size {

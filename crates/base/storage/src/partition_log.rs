@@ -31,6 +31,7 @@ use std::sync::Arc;
 use dohle_protocol::ErrorCode;
 use dohle_protocol::id::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 
+use crate::checker::{Checked, Checker};
 use crate::durability::Durability;
 use crate::epoch_cache::{EpochCache, EpochEnd};
 use crate::epoch_file::EpochFile;
@@ -42,7 +43,7 @@ use crate::producer_state::ProducerState;
 use crate::producers::Producers;
 use crate::read_view::ReadView;
 use crate::segment::resume_points::ResumeWriter;
-use crate::segment_list::{RemovableFiles, SegmentList};
+use crate::segment_list::{self, RemovableFiles, SegmentList};
 use crate::sync_target::SyncTarget;
 use crate::transient_error::TransientError;
 use crate::write_buffers::WriteBuffers;
@@ -251,6 +252,20 @@ impl PartitionLog {
 
     pub fn epochs(&self) -> &EpochCache {
         &self.epochs
+    }
+
+    /// Where the local log starts, if it knows only epochs after `epoch`, and has no batch before the first of them.
+    /// It reads the log to find that out, because an imported epoch cache may lack the epochs of the first batches.
+    pub fn leading_gap_after(&self, epoch: LeaderEpoch) -> Option<Offset> {
+        let start = self.log_start.max(self.segments.first_offset());
+        let first = self
+            .epochs
+            .entries()
+            .first()
+            .filter(|it| epoch < it.epoch && start < it.start_offset)?;
+        let segments = &self.segments[segment_list::segment_of(&self.segments, start)..];
+        let found = segments.iter().find_map(|segment| Checker::seek(segment, start, None).transpose());
+        matches!(found, Some(Ok(Checked::Intact(_, batch))) if batch.base_offset >= first.start_offset).then_some(start)
     }
 
     /// The largest epoch that is no larger than `epoch`, and the offset after its last record.

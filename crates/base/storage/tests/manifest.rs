@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use dohle_protocol::id::{BrokerId, Offset};
+use dohle_protocol::id::{BrokerId, LeaderEpoch, Offset};
 use dohle_storage::disk::Operation;
 use dohle_storage::file_name::{MANIFEST, MANIFEST_GUARD, MANIFEST_GUARDS};
 use dohle_storage::{Disk, FaultyDisk, LogConfig, LogDir, LogKind, LogPositions, OpenState, PartitionLog};
@@ -128,6 +128,33 @@ fn a_transaction_index_is_not_trusted_once_the_manifest_is_lost() {
         disk.remove_file(&path(MANIFEST)).unwrap();
         assert_eq!(content(&start(&disk).1), expected, "clean: {is_clean}");
     }
+}
+
+#[test]
+fn a_segment_with_a_corrupt_marker_keeps_its_transaction_index_without_a_manifest() {
+    let disk = stopped(true);
+    let aborted = |disk: &FaultyDisk| start(disk).1.read_view().aborted_transactions(START, END);
+    let expected = aborted(&disk.crash(0));
+    disk.tamper(&path(&files(&disk, ".log")[0]), |bytes| {
+        let headers = dohle_protocol::batch::batches(bytes.clone().into()).map(|batch| batch.unwrap().header);
+        let mut end = 0;
+        for header in headers {
+            end += header.size_in_bytes();
+            bytes[end - 1] ^= u8::from(header.is_control());
+        }
+    });
+    disk.remove_file(&path(MANIFEST)).unwrap();
+    assert_eq!(aborted(&disk), expected);
+}
+
+#[test]
+fn batches_that_an_imported_epoch_cache_lacks_are_no_gap() {
+    let disk = stopped(true);
+    dohle_storage::manifest::remove(&disk, Path::new(DIR)).unwrap();
+    disk.tamper(&path("leader-epoch-checkpoint"), |bytes| *bytes = b"0\n1\n2 114\n".to_vec());
+    let (_, log) = start(&disk);
+    assert_eq!(log.epochs().entries()[0].start_offset, Offset(114));
+    assert_eq!(log.leading_gap_after(LeaderEpoch(0)), None);
 }
 
 #[test]

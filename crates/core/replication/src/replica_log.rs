@@ -29,9 +29,9 @@ pub trait ReplicaLog {
     /// The largest epoch in the log that is not above `epoch`, and its end offset.
     fn epoch_end(&self, epoch: LeaderEpoch) -> Option<EpochEnd>;
 
-    /// The earliest leader epoch that the log knows, or [`LeaderEpoch::NONE`]. A log that is never compacted need not report it.
-    fn first_epoch(&self) -> LeaderEpoch {
-        LeaderEpoch::NONE
+    /// Where the local log starts, if it knows only epochs after `epoch`, and compaction has left no batch before the first of them.
+    fn leading_gap_after(&self, _epoch: LeaderEpoch) -> Option<Offset> {
+        None
     }
 
     /// Where the epochs before that of the last record end, latest first. They show whether this log continues a shorter one.

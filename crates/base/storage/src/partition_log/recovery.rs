@@ -14,7 +14,7 @@ use super::import::{Origin, import};
 use super::inventory::Inventory;
 use super::plan::{Action, Plan, plan};
 use super::{LogIdentity, PartitionLog};
-use crate::checker::{TailEvidence, Writer};
+use crate::checker::{Checker, TailEvidence, Writer};
 use crate::disk::{DirEntry, Disk};
 use crate::durability::Durability;
 use crate::epoch_cache::EpochCache;
@@ -318,19 +318,19 @@ impl PartitionLog {
             let has_file = found.files.has(base_offset, file_name::TXN_INDEX);
             let mut aborted = segment.aborted();
             if at < verified_from {
+                // Only the index knows the outcome of a corrupt marker.
+                let is_doubtful = has_file && found.has_lost_manifest && Checker::new(segment, None).is_intact()?;
                 let is_valid = match has_file.then(|| aborted.load(base_offset)) {
                     Some(Err(error)) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
                     loaded => loaded.is_none_or(|loaded| loaded.is_ok()),
                 };
                 let is_complete = entry
                     .txn_index_crc
-                    .map_or(has_file && !found.has_lost_manifest || segment.size() == 0, |crc| {
-                        crc == aborted.crc()
-                    });
+                    .map_or(has_file && !is_doubtful || segment.size() == 0, |crc| crc == aborted.crc());
                 if is_valid && (is_complete || mutant_is(Mutant::LostAbortsIgnored)) {
                     continue;
                 }
-                if !found.has_lost_manifest && (has_file || entry.txn_index_crc.is_some()) {
+                if !is_doubtful && (has_file || entry.txn_index_crc.is_some()) {
                     tracing::warn!(dir = %self.dir.path().display(), segment = base_offset.0, "rebuilding a transaction index");
                 }
                 self.manifest.mark_outdated();

@@ -278,8 +278,8 @@ impl ReplicaLog for ReplicaStorage {
         known(self.log.end_offset_for_epoch(epoch))
     }
 
-    fn first_epoch(&self) -> LeaderEpoch {
-        self.log.epochs().entries().first().map_or(LeaderEpoch::NONE, |first| first.epoch)
+    fn leading_gap_after(&self, epoch: LeaderEpoch) -> Option<Offset> {
+        self.log.leading_gap_after(epoch)
     }
 
     fn epoch_end_as_leader(&self, leader_epoch: LeaderEpoch, epoch: LeaderEpoch) -> Option<EpochEnd> {

@@ -126,8 +126,8 @@ impl<P, F: ParkedFetch> Replica<P, F> {
         let epoch_end = |epoch| {
             let mut end = log.epoch_end_as_leader(leader_epoch, epoch)?;
             // A copy of a compacted log may have no batch at its start. It cannot confirm what a follower has there.
-            if epoch < log.first_epoch() {
-                end.end_offset = end.end_offset.min(log.log_start());
+            if let Some(start) = log.leading_gap_after(epoch) {
+                end.end_offset = end.end_offset.min(start);
             }
             Some(end)
         };
