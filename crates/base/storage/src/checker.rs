@@ -161,8 +161,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// Reads on until it finds damage. Returns whether there is none.
-    pub(crate) fn is_intact(mut self) -> io::Result<bool> {
+    /// Reads on to the end, or to the first damage.
+    pub(crate) fn finds_no_damage(mut self) -> io::Result<bool> {
         loop {
             match self.next()? {
                 Some(Checked::Intact(..)) => {}

@@ -149,7 +149,7 @@ fn a_tombstone_stays_until_its_delete_horizon() {
         put(&log, "c", "1");
         clean_all(&log, NOW_MS + 500);
         assert_eq!(listed(&log), ["1 a", "2 b=1", "3 c=1"]);
-        let header = headers(&log)[0];
+        let header = headers(&log)[1];
         assert_eq!(header.delete_horizon(), Some(NOW_MS + 1500), "first cleaned at 500, and 1000 more");
         assert_eq!(
             (header.base_offset.0, header.last_offset_delta, header.max_timestamp),
@@ -165,7 +165,7 @@ fn a_tombstone_stays_until_its_delete_horizon() {
         put(&log, "d", "1");
         clean_all(&log, NOW_MS + 1499);
         assert_eq!(listed(&log)[0], "1 a");
-        assert_eq!(headers(&log)[0].delete_horizon(), Some(NOW_MS + 1500), "the first cleaning counts");
+        assert_eq!(headers(&log)[1].delete_horizon(), Some(NOW_MS + 1500), "the first cleaning counts");
         put(&log, "e", "1");
         clean_all(&log, NOW_MS + 1500);
         assert_eq!(listed(&log), ["2 b=1", "3 c=1", "4 d=1", "5 e=1"]);
@@ -227,7 +227,7 @@ fn the_last_batch_of_a_producer_stays_as_an_empty_one() {
     append(&mut log.lock(), produce(8, 0, "b"));
     clean_all(&log, NOW_MS);
     assert_eq!(listed(&log), ["6 a=newer", "8 b=y"]);
-    let empty = headers(&log)[0];
+    let empty = headers(&log)[1];
     assert_eq!((empty.base_offset.0, empty.last_offset_delta, empty.record_count), (4, 1, 0));
     assert_eq!((empty.producer_id.0, empty.producer_epoch.0, empty.base_sequence), (7, 3, 4));
     assert_eq!((empty.max_timestamp, empty.base_timestamp), (NOW_MS, -1));

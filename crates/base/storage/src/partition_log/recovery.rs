@@ -319,7 +319,7 @@ impl PartitionLog {
             let mut aborted = segment.aborted();
             if at < verified_from {
                 // Only the index knows the outcome of a corrupt marker.
-                let is_doubtful = has_file && found.has_lost_manifest && Checker::new(segment, None).is_intact()?;
+                let is_doubtful = has_file && found.has_lost_manifest && Checker::new(segment, None).finds_no_damage()?;
                 let is_valid = match has_file.then(|| aborted.load(base_offset)) {
                     Some(Err(error)) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
                     loaded => loaded.is_none_or(|loaded| loaded.is_ok()),
