@@ -276,6 +276,17 @@ def test_a_crash_loop_is_named_before_a_session_expires(stage: Stage) -> None:
     assert not events(stage.explain("crashing-fast"), "rebalance_session_expired")
 
 
+def test_a_member_that_reconnects_has_not_crashed(stage: Stage) -> None:
+    group = "reconnecting"
+    stage.topic(group)
+    with contextlib.closing(StreamsMember(stage.coordinator.address, group, group)) as member:
+        stage.event(group, "rebalance_joined")
+        member.crash()
+        stage.event(group, "rebalance_connection_closed")
+        member.reconnect()
+        assert not events(stage.explain(group), "rebalance_connection_closed")
+
+
 @case("fickle-classic", "fickle-consumer")
 def change_the_subscription(stage: Stage, group: str) -> threading.Event:
     stage.topic(group, per_second=4)

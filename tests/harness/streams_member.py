@@ -25,7 +25,8 @@ class StreamsMember(Connection):
 
     def __init__(self, address: str, group: str, source: str) -> None:
         host, _, port = address.rpartition(":")
-        super().__init__(types.SimpleNamespace(host=host, port=int(port)))
+        self._server = types.SimpleNamespace(host=host, port=int(port))
+        super().__init__(self._server)
         self.group, self.source, self.changelog = group, source, f"{group}-counts-changelog"
         self._epoch = 0
         self._stop = threading.Event()
@@ -44,6 +45,11 @@ class StreamsMember(Connection):
         self._stop.set()
         self._thread.join()
         self.close()
+
+    def reconnect(self) -> None:
+        """After `crash`: sends one more heartbeat, on a new connection."""
+        super().__init__(self._server)
+        self._heartbeat(self._epoch)
 
     def _run(self) -> None:
         while not self._stop.wait(0.1):

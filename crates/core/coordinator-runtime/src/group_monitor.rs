@@ -108,6 +108,10 @@ impl GroupMonitor {
         }
     }
 
+    pub(crate) fn on_reconnected(&self, group_id: &str, member_id: &str) {
+        self.events.lock().history.on_reconnected(group_id, member_id);
+    }
+
     /// Reports the members that have left their groups without closing their connections.
     fn check_departures(&self, now_ms: i64) {
         let still_open = self.connections.lock().expire(now_ms);

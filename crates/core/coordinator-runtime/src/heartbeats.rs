@@ -4,6 +4,7 @@
 //! or after a join, the group also learns when the connection closes.
 
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 
 use dohle_coordinator::{ClosedConnection, GroupRequest, GroupType};
 use dohle_network::{ConnectionInfo, GroupMember, RequestContext};
@@ -17,6 +18,7 @@ use crate::limits::PARKED_JOIN_GRACE_MS;
 impl GroupCoordinator {
     /// Submits the heartbeat `request` of `member`, and waits for the response. A negative epoch leaves the group.
     pub async fn heartbeat(&self, ctx: &RequestContext, member: GroupMember, member_epoch: i32, request: GroupRequest) -> GroupResult {
+        self.note_heartbeat(&ctx.connection, &member.group_id, &member.member_id);
         let request_queued = ctx.connection.request_queued.notified();
         let shard = self.shards.for_key(&member.group_id)?;
         let mut response = pin!(shard.ask(&caller::named(ctx), request)?.response());
@@ -45,6 +47,13 @@ impl GroupCoordinator {
             ErrorCode::InvalidCommitOffsetSize => ErrorCode::UnknownServerError,
             _ => error,
         })
+    }
+
+    /// The first heartbeat on a connection shows that its member has outlived the previous one. Call it for classic groups too.
+    pub fn note_heartbeat(&self, connection: &ConnectionInfo, group_id: &str, member_id: &str) {
+        if !connection.has_carried_group_heartbeat.swap(true, Ordering::Relaxed) {
+            self.monitor.on_reconnected(group_id, member_id);
+        }
     }
 
     /// Called when a connection is closed, by either side.

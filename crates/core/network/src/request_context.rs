@@ -62,6 +62,7 @@ pub struct ConnectionInfo {
     /// The id and epoch of the broker that sends its heartbeats on this connection.
     pub heartbeat_sender: Mutex<Option<(BrokerId, i64)>>,
     pub has_carried_raft: AtomicBool,
+    pub has_carried_group_heartbeat: AtomicBool,
     /// Whether the latest Fetch on this connection came from a follower.
     pub is_follower: AtomicBool,
     pub fetch_queue: FetchQueue,
@@ -96,6 +97,7 @@ impl ConnectionInfo {
             timeouts: Timeouts::default(),
             heartbeat_sender: Mutex::default(),
             has_carried_raft: AtomicBool::new(false),
+            has_carried_group_heartbeat: AtomicBool::new(false),
             is_follower: AtomicBool::new(false),
             fetch_queue: FetchQueue::default(),
             client: Arc::default(),

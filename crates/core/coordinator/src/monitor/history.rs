@@ -71,6 +71,14 @@ impl History {
         })
     }
 
+    /// Forgets that a member has closed its connection. It is alive, so that was a timeout or a network fault, and no crash.
+    pub fn on_reconnected(&mut self, group_id: &str, member_id: &str) {
+        let Some(group) = self.groups.get_mut(group_id) else { return };
+        let is_its_close = |it: &GroupEvent| it.cause == Cause::ConnectionClosed && it.member.as_ref().is_some_and(|it| it.id == member_id);
+        let closed = group.events.iter().rposition(is_its_close).and_then(|at| group.events.remove(at));
+        self.bytes -= closed.as_ref().map_or(0, bytes);
+    }
+
     /// Records that an existing topic has got partitions, from the index `first` on.
     pub fn on_partitions_added(&mut self, topic: &str, first: i32, now_ms: i64) {
         self.additions.entry(topic.to_owned()).or_default().insert(first, now_ms);

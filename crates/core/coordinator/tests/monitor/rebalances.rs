@@ -100,6 +100,19 @@ fn a_crash_counts_when_the_connection_closes_and_not_again_when_the_session_expi
 }
 
 #[test]
+fn a_member_that_reconnects_has_not_crashed() {
+    let mut history = History::default();
+    for member in 1..=3 {
+        let joined = event(5 * member as i64, Cause::Joined, "app", member);
+        history.record(joined.clone());
+        history.record(history.on_connection_closed("g", member, joined.time_ms + 4_000).unwrap());
+    }
+    assert_eq!(history.problems(None, 20_000, |_| false).len(), 1);
+    history.on_reconnected("g", &event(0, Cause::Joined, "app", 2).member.unwrap().id);
+    assert_eq!(history.problems(None, 20_000, |_| false), []);
+}
+
+#[test]
 fn a_member_that_leaves_and_returns_on_its_connection_has_exceeded_its_poll_interval() {
     let lives = |seconds: i64| {
         let life = move |member: u64| {

@@ -12,6 +12,7 @@ use crate::state::BrokerState;
 
 pub(crate) async fn handle(broker: &Arc<BrokerState>, ctx: &RequestContext, request: HeartbeatRequest) -> HeartbeatResponse {
     let group = request.group_id.clone();
+    broker.groups.note_heartbeat(&ctx.connection, &group, &request.member_id);
     let caller = caller::anonymous(ctx);
     let pending = broker.groups.ask_named(&caller, &group, GroupRequest::Heartbeat(request));
     match pending.await {
