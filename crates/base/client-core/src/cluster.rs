@@ -139,7 +139,7 @@ impl Cluster {
         }
     }
 
-    /// Returns a connection to any node: an open one, else one to a known broker, else one to a bootstrap server. An unresponsive node
+    /// Returns a connection to any node: an open one, if possible not stalled, else one to a known broker, else one to a bootstrap server. An unresponsive node
     /// delays the next attempt only briefly.
     pub fn any(&self) -> BoxFuture<'_, Result<Arc<Connection>, ClientError>> {
         Box::pin(self.find_connection())
@@ -160,7 +160,7 @@ impl Cluster {
                 .map(|(_, slot)| slot.clone())
                 .collect()
         };
-        if let Some(connection) = slots.iter().find_map(|slot| open_in(slot)) {
+        if let Some(connection) = slots.iter().filter_map(|slot| open_in(slot)).min_by_key(|it| it.is_stalled()) {
             return Ok(connection);
         }
         let nodes: Vec<i32> = metadata.brokers.keys().copied().collect();

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::ClientConfig;
 use crate::error::ClientError;
-use crate::limits::{REQUESTS_QUEUED_MAX, SESSION_USED};
+use crate::limits::{ANSWER_AWAITED_AFTER, REQUESTS_QUEUED_MAX, SESSION_USED};
 use crate::security::Security;
 use crate::server_versions::ServerVersions;
 use crate::stream::Stream;
@@ -90,6 +90,7 @@ struct Outgoing {
 
 struct Awaited {
     correlation_id: i32,
+    sent: Instant,
     response: oneshot::Sender<Bytes>,
 }
 
@@ -151,6 +152,12 @@ impl Connection {
         self.link.closed.is_cancelled() || self.retires.is_some_and(|retires| Instant::now() >= retires)
     }
 
+    /// Whether a new request would wait behind one that the server has left unanswered for long.
+    pub(crate) fn is_stalled(&self) -> bool {
+        let awaited = self.link.awaited.lock();
+        awaited.front().is_some_and(|oldest| oldest.sent.elapsed() >= ANSWER_AWAITED_AFTER)
+    }
+
     /// The version in which requests of this API are sent.
     pub fn version_of(&self, api: ApiKey) -> Result<i16, ClientError> {
         self.version_up_to(api, i16::MAX)
@@ -185,16 +192,18 @@ impl Connection {
         let (response, receiver) = oneshot::channel();
         let correlation_id = self.next_correlation_id.fetch_add(1, Ordering::Relaxed);
         let frame = self.encode(request, version, correlation_id)?;
-        self.enqueue(Outgoing {
-            frame,
-            awaited: Some(Awaited { correlation_id, response }),
-        })
-        .await?;
+        let sent = Instant::now();
+        let awaited = Some(Awaited {
+            correlation_id,
+            sent,
+            response,
+        });
+        self.enqueue(Outgoing { frame, awaited }).await?;
         Ok(Reply {
             frame: PendingFrame {
                 link: self.link.clone(),
                 receiver,
-                deadline: Instant::now() + timeout,
+                deadline: sent + timeout,
                 timeout,
             },
             version,

@@ -1,8 +1,11 @@
 //! `dohle-client` on a bad network, and across restarts.
 
+use dohle_client::cluster::Topics;
+use dohle_protocol::messages::metadata::MetadataRequest;
 use dohle_sim_nodes::Client::Producer;
 use dohle_sim_nodes::Operation::RecreateTopic;
 use dohle_sim_nodes::{CLIENTS, Cluster, Workload, WorkloadOptions, block_on, millis, network, secs, simulate, sleep, wait_until};
+use tokio::time::timeout;
 
 use crate::assert_contains;
 
@@ -126,4 +129,23 @@ fn a_batch_is_appended_while_the_one_before_it_waits_for_its_acknowledgement() {
 fn with_fixed_leaders() -> Cluster {
     let builder = Cluster::builder(3).controllers(1).set("replica.lag.time.max.ms", "600000");
     builder.set("cluster.balancer.mode", "off").start()
+}
+
+#[test]
+fn a_request_for_any_broker_avoids_one_that_has_stalled() {
+    simulate(|| {
+        let cluster = Cluster::builder(4).controllers(1).brokers(3).start();
+        let admin = cluster.admin();
+        let ask = async |id| timeout(secs(4), admin.cluster().call_node(id, &MetadataRequest::default())).await;
+        for hanging in cluster.brokers() {
+            assert!(cluster.brokers().all(|id| block_on(ask(id as i32)).is_ok()));
+            cluster.pause(hanging);
+            assert!(block_on(ask(hanging as i32)).is_err());
+            // The client may also have used this broker as its bootstrap server.
+            let refresh = async || timeout(secs(4), admin.cluster().refresh(Topics::None)).await.is_ok();
+            assert!(block_on(refresh()) || block_on(refresh()));
+            cluster.resume(hanging);
+            sleep(secs(10));
+        }
+    });
 }
