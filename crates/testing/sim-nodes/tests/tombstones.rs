@@ -384,6 +384,8 @@ fn an_aborted_record_stays_hidden_after_a_long_absence() {
 fn miss_an_abort(is_long: bool) {
     let cluster = three_brokers();
     let log = compacted(&cluster, &[2, 3, 4]);
+    // The first batch of a log stays, and its marker would too.
+    put(&cluster, &log, "filler", Some("first"));
     let producer = cluster.producer(&[("transactional.id", "app")]);
     producer.begin_transaction().unwrap();
     log.send(&producer, vec![record(&log, "ann", Some("aborted"))]).unwrap();

@@ -26,10 +26,12 @@ fn an_open_transaction_keeps_its_outcome_whether_or_not_its_marker_has_expired()
             let topic = source.topic("t").set("cleanup.policy", "compact");
             let original = topic.set("delete.retention.ms", "1000").create();
             let (job, other) = (source.producer(&[("transactional.id", "job")]), source.producer(&[]));
+            // The first batch of a log stays, and its marker would too.
+            put(&original, &other, "filler", "filler");
             job.begin_transaction().unwrap();
             put(&original, &job, "first", "first");
             create_mirror(&source, &target, "");
-            wait_for_copy(&target, "t", &json!({"end_offset": 1, "lag": 0}));
+            wait_for_copy(&target, "t", &json!({"end_offset": 2, "lag": 0}));
             target.dohle("mirror pause m").success();
 
             put(&original, &other, "filler", "old");
