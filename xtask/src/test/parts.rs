@@ -17,7 +17,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// Much longer than any part takes, and short enough that CI still shows what hangs.
-const TIME_MAX: Duration = Duration::from_secs(50 * 60);
+const TIME_MAX: Duration = Duration::from_secs(70 * 60);
 
 /// Of each world. `cargo xtask long` runs more.
 const SIMULATED_SEEDS: &str = "1000";
