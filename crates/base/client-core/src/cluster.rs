@@ -139,8 +139,8 @@ impl Cluster {
         }
     }
 
-    /// Returns a connection to any node: an open one, if possible not stalled, else one to a known broker, else one to a bootstrap server. An unresponsive node
-    /// delays the next attempt only briefly.
+    /// Returns a connection to any node: an open one, if possible not stalled, else one to a known broker, else one to a bootstrap
+    /// server. An unresponsive node delays the next attempt only briefly.
     pub fn any(&self) -> BoxFuture<'_, Result<Arc<Connection>, ClientError>> {
         Box::pin(self.find_connection())
     }
