@@ -256,6 +256,8 @@ def test_cancel_cancels_or_is_too_late_while_a_node_hangs_and_maintenance_asks_c
     with console.page.expect_request(re.compile("/api/change/apply")):
         console.submit()
     expect(console.dialog).to_contain_text("Waiting for the cluster…")
+    # Until the console has noticed the stall, the other tab's request for metadata may go to node 3 too.
+    eventually(lambda: f"Waiting for {hanging.address} to respond" in cluster.members[1].said())
     press_in_dialog(console, "Cancel")
     expect(console.page.locator("#toast")).to_have_text("Cancelled. Nothing was changed.")
     other_tab.submit()
