@@ -89,7 +89,7 @@ def test_killed_between_checkpoint_and_commit(job: Job) -> None:
     job.assert_continues_after(committed + pending)
 
 
-@sinks(quick="1.20-FlinkKafkaProducer")
+@sinks()
 def test_restore_of_an_idle_sink(job: Job) -> None:
     first, second = job.start_process("first"), job.start_process("second")
     job.run(first)

@@ -124,6 +124,7 @@ def test_apache_reads_what_compaction_leaves(make_node, tmp_path):
         real.kill()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("state", ["clean", "unclean"])
 def test_we_open_what_kafka_compacted(make_node, compacted_by_kafka, state):
     folder, kept = compacted_by_kafka
@@ -235,6 +236,7 @@ def test_we_open_what_kafka_wrote(make_node, kafka_directory, state):
     assert read_all(node.address, "files")[-1][1] == b"and on it goes"
 
 
+@pytest.mark.long
 def test_kafka_opens_what_we_wrote(make_node, tmp_path):
     node = make_node().start()
     dohle("topics", "--create", "--topic", "files", "--bootstrap-server", node.address, "--config", "segment.bytes=1048576")

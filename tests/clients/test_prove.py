@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from confluent_kafka.admin import AdminClient
 
 from harness.load import eventually
@@ -16,6 +17,7 @@ def prove(address, *options):
     return done.returncode, {(name, generation): verdict for name, generation, verdict in lines}
 
 
+@pytest.mark.long
 def test_known_faults_of_apache_kafka_are_found(kafka):
     status, verdicts = prove(kafka.address, "--only", "T1,T3,T8,T13")
     # With v1 a late EndTxn ends the next transaction.

@@ -72,6 +72,7 @@ def outcome(tool: str, finished: subprocess.CompletedProcess) -> list[object]:
     return [finished.returncode, *texts]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("tool", sorted(CLASSES))
 def test_a_tool_behaves_as_in_its_own_jvm(server: Node, resident: Resident, tool: str) -> None:
     arguments, status, printed = CASES[tool]

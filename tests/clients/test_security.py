@@ -154,9 +154,12 @@ def three_nodes(tmp_path_factory):
 
 
 LOGINS = [f"{protocol} {mechanism}" for protocol in ("SASL_PLAINTEXT", "SASL_SSL") for mechanism in (*MECHANISMS, "OAUTHBEARER")]
+DOORS = ["SSL", "MUTUAL", *LOGINS, "three_nodes"]
+# Each protocol and each kind of login once.
+QUICK_DOORS = {"MUTUAL", "SASL_PLAINTEXT PLAIN", "SASL_PLAINTEXT SCRAM-SHA-512", "SASL_SSL OAUTHBEARER"}
 
 
-@pytest.fixture(params=["SSL", "MUTUAL", *LOGINS, "three_nodes"])
+@pytest.fixture(params=DOORS)
 def door(request, secure):
     if request.param == "three_nodes":
         return request.getfixturevalue("three_nodes")
@@ -262,6 +265,9 @@ def test_franz_go(door, topic):
     assert run.returncode == 0 and run.stdout.split() == ["one", "two"], run.stdout + run.stderr
 
 
+@pytest.mark.parametrize(
+    "door", [pytest.param(name, marks=[] if name in QUICK_DOORS else pytest.mark.long) for name in DOORS], indirect=True
+)
 def test_java_and_our_own_tools(door, topic, tmp_path, monkeypatch):
     if door.token:
         monkeypatch.setenv("JDK_JAVA_OPTIONS", f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={door.token.as_uri()}")

@@ -31,6 +31,7 @@ def assert_continues(cluster: DohleCluster, value: str = "later") -> None:
     assert set(values(cluster.bootstrap, "t", 1)) == {"before", value}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("controllers", [0, 3])
 def test_a_copy_runs_beside_its_original(tmp_path: pathlib.Path, own: Own, controllers: int) -> None:
     original = with_a_record(own(DohleCluster(tmp_path / "original", controllers=controllers, **SETTINGS)))

@@ -12,6 +12,8 @@ import pytest
 
 from harness.node import ROOT
 
+pytestmark = pytest.mark.long
+
 PLAN = """
 MAIN, OPTIONAL = ["test_a.py::test_main"], {"test_a.py::test_keeper": 60}
 TESTS, HEADLINES = [*MAIN, *OPTIONAL], [Headline("main", "Main", MAIN[0])]

@@ -168,6 +168,7 @@ def resident_mib(node: Node) -> float:
     return int(Path(f"/proc/{node.process.pid}/status").read_text().split("RssAnon:")[1].split()[0]) / 1024
 
 
+@pytest.mark.long
 def test_a_flood_of_client_ids_takes_bounded_memory(tmp_path: Path, own: Callable) -> None:
     node = own(Node(tmp_path)).start()
     dohle("topics", "--bootstrap-server", node.address, "--create", "--topic", "t")

@@ -4,6 +4,8 @@ import os
 import re
 import threading
 
+import pytest
+
 from harness.cluster import DohleCluster
 from harness.node import Node, dohle
 
@@ -68,6 +70,7 @@ def test_one_node_holds_what_transactions_promise(tmp_path, own):
     assert restarts.damaged == 2
 
 
+@pytest.mark.long
 def test_three_nodes_do_while_leaders_are_elected_and_die(tmp_path, own):
     cluster = own(DohleCluster(tmp_path / "cluster")).start()
     prove(cluster.bootstrap, SCHEDULES, {"T12", "T13"})

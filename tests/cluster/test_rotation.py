@@ -32,7 +32,7 @@ LAYOUTS = {
 }
 
 
-def layouts(quick: str) -> pytest.MarkDecorator:
+def layouts(quick: str | None = None) -> pytest.MarkDecorator:
     """All layouts. Those other than `quick` are for the long run."""
     cases = [pytest.param(layout, id=name, marks=[] if name == quick else pytest.mark.long) for name, layout in LAYOUTS.items()]
     return pytest.mark.parametrize("layout", cases)
@@ -139,7 +139,7 @@ def test_an_operator_with_the_disks_gets_back_in(tmp_path: Path, own: Own) -> No
     assert cluster.tool("console-consumer", "--topic", "old", "--partition", "0", "--offset", "0", "--max-messages", "1") == "kept\n"
 
 
-@layouts("dedicated-dynamic")
+@layouts()
 def test_the_controllers_move_to_a_secure_listener(tmp_path: Path, own: Own, layout: dict[str, bool]) -> None:
     cluster = own(RotatingCluster(tmp_path, "PLAINTEXT", super_users("node"), **layout)).form()
     stand, authority = cluster.load(), Authority(tmp_path / "authority")
@@ -260,6 +260,7 @@ def test_the_kerberos_key_of_the_nodes_is_replaced(tmp_path: Path, own: Own) -> 
         stand.judge()
 
 
+@pytest.mark.long
 def test_a_secure_cluster_replaces_its_node_password_and_its_authority(tmp_path: Path, own: Own) -> None:
     cluster = own(SecureCluster(tmp_path)).start()
     first = cluster.nodes[0]

@@ -116,6 +116,7 @@ def crowded(tmp_path: Path) -> Iterator[Node]:
         node.kill()
 
 
+@pytest.mark.long
 def test_the_node_pages_sorts_and_filters_a_long_list_of_groups(crowded: Node, open_console: Callable[[str], Console]) -> None:
     console = open_console(crowded.console)
     console.go()

@@ -5,6 +5,7 @@ import re
 import shutil
 import tempfile
 
+import pytest
 from playwright.sync_api import expect
 
 from harness.cluster import DohleCluster
@@ -103,6 +104,7 @@ def test_a_node_that_is_killed_shows_everywhere(open_console, tmp_path, request)
     expect(console.page.get_by_role("alert")).to_contain_text("is not responding")
 
 
+@pytest.mark.long
 def test_ten_thousand_topics_are_one_light_page(open_console, tmp_path, request):
     # On a disk it takes longer to remove so many directories than to run the test.
     has_room = os.path.isdir("/dev/shm") and shutil.disk_usage("/dev/shm").free > 2**30

@@ -85,6 +85,7 @@ def cut_off(cluster, victim):
     cluster.network.heal()
 
 
+@pytest.mark.long
 def test_f19_a_chain_of_topics_while_brokers_and_clients_fail(tmp_path, own, request):
     """Read, process, write, by librdkafka (v1) and then by Kafka Streams (v2): the last topic has the input, once and in its order."""
     cluster = own(DohleCluster(tmp_path, network=own(Network(3)) if CAN_BE_MADE else None)).start()

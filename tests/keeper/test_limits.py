@@ -46,6 +46,7 @@ def test_z5_a_hundred_thousand_watches_come_and_go(make_ensemble, connect):
     wait_until("the watches are gone", lambda: "zk_watch_count\t0\n" in member.word("mntr"))
 
 
+@pytest.mark.long
 def test_z6_ten_thousand_sessions_are_served(make_ensemble, connect):
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     if files_max < 11_000:

@@ -6,6 +6,8 @@ import pathlib
 import shutil
 import subprocess
 
+import pytest
+
 from harness.node import ROOT
 
 
@@ -24,6 +26,7 @@ def snapshot(folder):
     return folder.as_uri()
 
 
+@pytest.mark.long
 def test_the_client_and_the_binary_resolve_by_a_git_address(tmp_path):
     url, home, crate = snapshot(tmp_path / "dohle.git"), tmp_path / "home", tmp_path / "crate"
     # The clone goes with the test; the libraries are those that the build has fetched.

@@ -130,6 +130,7 @@ def test_the_java_example_runs_in_parallel_threads(project: Project) -> None:
     assert " 5 tests successful" in printed and " 1 tests failed" in printed and "never fired: disconnect(EndTxn)" in printed, printed
 
 
+@pytest.mark.long
 def test_spring_shares_a_cluster_among_its_classes_and_each_test_is_checked(project: Project) -> None:
     clients = [jar for name in ("kafka-clients", "slf4j-api") for jar in java.folder_from("kafka", "lib").glob(f"{name}-*.jar")]
     libraries = [java.library(name) / "*" for name in ("junit", "spring-test")]

@@ -13,6 +13,7 @@ from harness.certificates import Authority
 BITNAMI = {name.replace("KAFKA_", "KAFKA_CFG_"): value for name, value in SINGLE_NODE.items() if name != "KAFKA_NUM_PARTITIONS"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("path", "owner"), [("/var/lib/kafka/data", 1000), ("/bitnami", 1001), ("/tmp/kafka-logs", 0)])
 def test_a_mount_of_another_user_is_refused_and_keeps_the_records_with_that_user(
     engine: Engine, tmp_path: Path, path: str, owner: int

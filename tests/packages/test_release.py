@@ -25,6 +25,8 @@ from roots import Machine, until
 from harness.manual import blocks_of
 from harness.node import ROOT
 
+pytestmark = pytest.mark.long
+
 [VERIFY] = blocks_of("docs/getting-started/releases.md")
 VERIFIED = "All files are verified."
 FOR_THE_CHECK = ("KEYS", "SHA256SUMS", "SHA256SUMS.asc")

@@ -115,6 +115,7 @@ def test_an_empty_broker_gives_way_to_brokers_with_data_after_zookeeper_lost_its
     assert cluster_id(wiped.wait_for()) == old
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fixed_id", ["", CLUSTER_ID])
 def test_a_broker_with_data_that_comes_too_late_says_how_to_recover(engine: Engine, zoo: Container, fixed_id: str) -> None:
     late = engine.create("late", CONNECT | {"KAFKA_BROKER_ID": "1", "CLUSTER_ID": fixed_id}).start()

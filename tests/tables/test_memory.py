@@ -49,6 +49,7 @@ def test_many_tables_with_a_backlog_take_turns(lake: Lake, monkeypatch: pytest.M
         writer.kill()
 
 
+@pytest.mark.long
 def test_tables_with_large_documents_stay_near_their_budget(lake: Lake) -> None:
     """Encoding a row group as one page took several copies of it, and the allocator kept those."""
     names = [f"{lake.topic}-{number}" for number in range(12)]

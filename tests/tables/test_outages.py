@@ -21,7 +21,9 @@ def register(lake: Lake, registry: Registry, field: str) -> int:
 
 
 @pytest.mark.parametrize("catalog", ["python"], indirect=True)
-@pytest.mark.parametrize("service", [pytest.param("store", marks=pytest.mark.long), "catalog", "registry"])
+@pytest.mark.parametrize(
+    "service", [pytest.param("store", marks=pytest.mark.long), "catalog", pytest.param("registry", marks=pytest.mark.long)]
+)
 def test_a_backlog_stays_in_the_topic_during_an_outage(
     lake: Lake, store: StoreProxy, catalog: StoreProxy, registry: Registry, service: str, request: pytest.FixtureRequest
 ) -> None:

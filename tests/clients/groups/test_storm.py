@@ -12,7 +12,7 @@ from harness.group_member import Aiokafka, Confluent, Java, KafkaPython, Kafkajs
 from harness.load import Load, create_topic, read_back
 from harness.server import GROUP_SETTINGS, make_server
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
 
 PARTITIONS = 12
 # Long enough for two dozen clients that begin at the same time on a busy machine.
